@@ -14,7 +14,7 @@ import { course } from './course.ts';
 import { icons } from './icons.ts';
 
 /** The absolute form of a path that is relative to this file. */
-const at = (path: string) => fileURLToPath(new URL(path, import.meta.url));
+const absolutePath = (path: string) => fileURLToPath(new URL(path, import.meta.url));
 
 export function book(): Plugin {
   return {
@@ -23,12 +23,12 @@ export function book(): Plugin {
       // The service worker and the compressed copies must include these pages, so later plugins wait for this one.
       sequential: true,
       async handler({ dir = '.' }, bundle) {
-        const file = (pattern: RegExp) => Object.keys(bundle).find((name) => pattern.test(name))!;
+        const bundledFile = (pattern: RegExp) => Object.keys(bundle).find((name) => pattern.test(name))!;
         const assets = {
-          script: file(/index-.*\.js$/),
-          styles: file(/\.css$/),
-          core: file(/\.wasm$/),
-          font: file(/\.woff2$/),
+          script: bundledFile(/index-.*\.js$/),
+          styles: bundledFile(/\.css$/),
+          core: bundledFile(/\.wasm$/),
+          font: bundledFile(/\.woff2$/),
         };
 
         const { renderSite } = await compileRenderer();
@@ -46,7 +46,7 @@ export function book(): Plugin {
         }
         for (const path of images) {
           // An image at `manual/images/` on the site comes from `docs/images/` in the repository.
-          const original = at(path.replace('manual', '../../docs'));
+          const original = absolutePath(path.replace('manual', '../../docs'));
           cpSync(original, join(dir, path));
         }
       },
@@ -56,7 +56,7 @@ export function book(): Plugin {
 
 /** Compiles the renderer for Node.js, and imports it. */
 async function compileRenderer(): Promise<typeof import('../src/book/render.ts')> {
-  const outDir = at('../node_modules/.kv-book');
+  const outDir = absolutePath('../node_modules/.kv-book');
   // A static picture needs no worker, so an empty module takes the worker's place.
   const noWorker: Plugin = {
     name: 'kv-no-worker',
@@ -66,7 +66,7 @@ async function compileRenderer(): Promise<typeof import('../src/book/render.ts')
 
   await build({
     configFile: false,
-    root: at('..'),
+    root: absolutePath('..'),
     logLevel: 'warn',
     plugins: [noWorker, svelte(), course(), icons()],
     build: {

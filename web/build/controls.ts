@@ -10,6 +10,10 @@ const MODULE = 'virtual:controls';
 /** By Vite's convention, a leading zero byte keeps other plugins from looking for a file of this name. */
 const RESOLVED_MODULE = `\0${MODULE}`;
 
+/** The small cluster that is started only to list its cards. */
+const SERVERS = 3;
+const SEED = '1';
+
 export function controls(): Plugin {
   return {
     name: 'kv-controls',
@@ -21,8 +25,9 @@ export function controls(): Plugin {
       // Only a simulation can list the cards of a keyspace, so a small one is started for each tab.
       const cards: Record<string, unknown> = {};
       for (const tab of TABS) {
-        const script = core.playground_script(tab.name, 3, '1');
-        const simulation = new core.Simulation(script, 0);
+        const script = core.playground_script(tab.name, SERVERS, SEED);
+        const firstStep = 0;
+        const simulation = new core.Simulation(script, firstStep);
         cards[tab.keyspace] = simulation.overview().cards.map(({ title, sliders, view }) => ({ title, sliders, view }));
         simulation.free();
       }

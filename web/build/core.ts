@@ -1,11 +1,11 @@
 /** Loads the WebAssembly core, the lessons and the manual, for the steps of the build that need them. */
 import { readdirSync, readFileSync } from 'node:fs';
 
-const at = (path: string) => new URL(path, import.meta.url);
+const urlOf = (path: string) => new URL(path, import.meta.url);
 
 export async function loadCore(): Promise<typeof import('kv-wasm')> {
-  const core: typeof import('kv-wasm') = await import(at('../../kv-wasm/pkg/kv_wasm.js').href);
-  core.initSync({ module: readFileSync(at('../../kv-wasm/pkg/kv_wasm_bg.wasm')) });
+  const core: typeof import('kv-wasm') = await import(urlOf('../../kv-wasm/pkg/kv_wasm.js').href);
+  core.initSync({ module: readFileSync(urlOf('../../kv-wasm/pkg/kv_wasm_bg.wasm')) });
   return core;
 }
 
@@ -27,12 +27,12 @@ export function readDocuments(): Map<string, string> {
 
 /** The sorted paths of the files with this extension below a folder. They have forward slashes, also on Windows. */
 function filesIn(folder: string, extension: string): string[] {
-  return readdirSync(at(folder), { recursive: true, encoding: 'utf8' })
+  return readdirSync(urlOf(folder), { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith(`.${extension}`))
     .map((path) => path.replaceAll('\\', '/'))
     .sort();
 }
 
 function readText(path: string): string {
-  return readFileSync(at(path), 'utf8');
+  return readFileSync(urlOf(path), 'utf8');
 }

@@ -30,11 +30,11 @@ export function course(): Plugin {
 
 /** The path, title, number of steps, terms and other words of a script. */
 function describeScript(path: string, text: string) {
-  const lineAfter = (keyword: string) => new RegExp(`^${keyword} (.*)`, 'm').exec(text)?.[1] ?? '';
-  const title = path.startsWith('settings/') ? '' : lineAfter('title');
+  const valueOfCommand = (keyword: string) => new RegExp(`^${keyword} (.*)`, 'm').exec(text)?.[1] ?? '';
+  const title = path.startsWith('settings/') ? '' : valueOfCommand('title');
   // Each step ends with `take` or `lab`.
   const steps = text.match(/^(take|lab)\b/gm)?.length;
-  return [path, title, steps, lineAfter('term'), lineAfter('words')];
+  return [path, title, steps, valueOfCommand('term'), valueOfCommand('words')];
 }
 
 /**

@@ -1,7 +1,7 @@
 <script lang="ts">
   // The router of the site. The book's text is static HTML, and this component covers it with whatever the fragment of
-  // the address names: a figure (a simulated cluster) on the full screen, or a teacher's tool (the "desk"). It also
-  // saves the reader's changes in the address, and handles the keys and messages with which a presenter steps on.
+  // the address names: a figure (a simulated cluster) on the full screen, or a teacher's tool. It also saves the
+  // reader's changes in the address, and handles the keys and messages with which a presenter steps on.
   //
   // Each entry of the browser's history has three flags: `isPushed` if it was opened from this page, `isOwn` if this
   // page has written its run into the address, and `isDemo` if it shows a recorded run.
@@ -16,15 +16,15 @@
   import Editor from './lessons/Editor.svelte';
   import { OpenTabs } from './playground/open-tabs';
   import { currentFragment, hasBook, parseAddress, parseMode, root, type Address } from './state/address';
-  import { entryNamed, movedTo, sectionOf, textOf } from './state/course';
+  import { entryNamed, redirectFor, sectionOf, textOf } from './state/course';
   import { messageOf } from './state/format';
   import { unpack } from './state/link-encoding';
 
   /** The figures within the text. */
-  const { inline }: { inline: InlineFigures } = $props();
+  const { inlineFigures }: { inlineFigures: InlineFigures } = $props();
 
   /** The editor or the grading page, with the script that it opens. */
-  interface Desk {
+  interface TeacherTool {
     kind: 'write' | 'grade';
     text: Promise<string>;
   }
@@ -36,45 +36,46 @@
   const pageTitle = document.title;
 
   let figure = $state.raw<Figure | null>(null);
-  let desk = $state.raw<Desk | null>(null);
+  let teacherTool = $state.raw<TeacherTool | null>(null);
   /** Whether a presenter has blacked out the screen. */
   let isBlack = $state(false);
   const tabs = new OpenTabs();
-  const place = new ReadingPlace();
+  const readingPlace = new ReadingPlace();
 
   /** Shows what the current address names. `isPushed` is whether Back stays on this page. */
-  function enter({ isPushed }: { isPushed: boolean }) {
+  function showCurrentAddress({ isPushed }: { isPushed: boolean }) {
     const defaultFragment = mode === 'page' ? '' : '#learn';
     const address = parseAddress(currentFragment() || defaultFragment);
 
     // An old address, or an anchor of another chapter, leads to another page of the book.
     if (mode === 'page' && hasBook()) {
-      const moved = movedTo(currentFragment());
+      const moved = redirectFor(currentFragment());
       if (moved) return location.replace(root() + moved);
     }
     if (history.state === null) history.replaceState({ isPushed }, '');
 
     const previous = figure;
-    show(address, previous);
+    openScreenFor(address, previous);
 
     // Workers that nobody can return to are stopped.
     if (address.kind !== 'play') tabs.close();
-    if (previous && !isInUse(previous)) previous.run.attach(null);
+    if (previous && !isInUse(previous)) previous.run.close();
 
     const showsText = address.kind === 'text';
-    inline.cover(!showsText);
+    inlineFigures.setCovered(!showsText);
 
     // The reading place is measured while the text is laid out: before it is covered, and after it is back.
-    if (!showsText) place.leave();
+    if (!showsText) readingPlace.save();
     document.documentElement.dataset['screen'] = screenName();
-    const isPlaceKnown = showsText && place.arrive();
+
+    const isPlaceKnown = showsText ? readingPlace.restore() : false;
     if (previous && !figure) void returnFocus(previous, isPlaceKnown);
   }
-  enter({ isPushed: false });
+  showCurrentAddress({ isPushed: false });
 
-  /** Sets `figure` or `desk` to what an address names. For the text, neither is set. */
-  function show(address: Address, previous: Figure | null) {
-    desk = null;
+  /** Sets `figure` or `teacherTool` to what an address names. For the text, neither is set. */
+  function openScreenFor(address: Address, previous: Figure | null) {
+    teacherTool = null;
     figure = null;
 
     switch (address.kind) {
@@ -82,10 +83,10 @@
         break;
       case 'write':
       case 'grade':
-        desk = { kind: address.kind, text: deskScript(address.kind, address.packed) };
+        teacherTool = { kind: address.kind, text: scriptForTool(address.kind, address.packed) };
         break;
       case 'figure':
-        figure = inline.enlarge(address) ?? open(address);
+        figure = inlineFigures.enlarge(address) ?? open(address);
         break;
       case 'play':
         figure = tabs.turnTo(address, previous);
@@ -96,18 +97,18 @@
   }
 
   /** The script in the address. Without one, the editor opens an example, and the grading page is empty. */
-  function deskScript(kind: Desk['kind'], packed: string): Promise<string> {
+  function scriptForTool(kind: TeacherTool['kind'], packed: string): Promise<string> {
     if (packed) return unpack(packed);
     return kind === 'write' ? textOf(entryNamed('timeout')) : Promise.resolve('');
   }
 
   function isInUse(candidate: Figure): boolean {
-    return candidate === figure || inline.has(candidate) || tabs.has(candidate);
+    return candidate === figure || inlineFigures.has(candidate) || tabs.has(candidate);
   }
 
   /** The name by which the styles tell the kinds of screen apart. */
   function screenName(): string {
-    if (desk) return 'desk';
+    if (teacherTool) return 'desk';
     if (!figure) return 'text';
     return mode === 'embed' ? 'embed' : 'full';
   }
@@ -118,7 +119,7 @@
    */
   async function returnFocus(closed: Figure, isPlaceKnown: boolean) {
     await tick();
-    inline.focus(closed, !isPlaceKnown);
+    inlineFigures.focus(closed, { scrollsIntoView: !isPlaceKnown });
   }
 
   /** Leaves the figure: by Back if the reader opened it on this page, and otherwise for its section of the book. */
@@ -134,7 +135,8 @@
   // The address keeps the run, so that neither a reload nor Back loses it.
   $effect(() => {
     const shown = figure;
-    if (!shown?.changes || shown.run.isWorking || shown.run.failure || mode === 'embed') return;
+    if (!shown?.changes || mode === 'embed') return;
+    if (shown.run.isWorking || shown.run.failure) return;
 
     const addressAtChange = location.href;
     const timer = setTimeout(async () => {
@@ -152,7 +154,7 @@
   });
 
   $effect(() => {
-    if (desk) document.title = 'For teachers · kv';
+    if (teacherTool) document.title = 'For teachers · kv';
     else if (figure?.heading) document.title = `${figure.heading} · kv`;
     else document.title = pageTitle;
   });
@@ -188,7 +190,7 @@
 
   /** Escape would close the dialog. That is prevented for a whole cluster, as in the tabs of the playground. */
   function ignoreEscape(event: KeyboardEvent) {
-    if (event.key === 'Escape' && figure?.isWhole) event.preventDefault();
+    if (event.key === 'Escape' && figure?.isWholeCluster) event.preventDefault();
   }
 
   function showModal(dialog: HTMLDialogElement) {
@@ -197,13 +199,13 @@
   }
 </script>
 
-<svelte:window onhashchange={() => enter({ isPushed: true })} {onkeydown} {onmessage} />
+<svelte:window onhashchange={() => showCurrentAddress({ isPushed: true })} {onkeydown} {onmessage} />
 
-{#if desk}
-  {#key desk}
+{#if teacherTool}
+  {#key teacherTool}
     <div class="desk">
-      {#await desk.text then script}
-        {#if desk.kind === 'write'}<Editor {script} />{:else}<Grader {script} />{/if}
+      {#await teacherTool.text then script}
+        {#if teacherTool.kind === 'write'}<Editor {script} />{:else}<Grader {script} />{/if}
       {:catch error}<p role="alert">{messageOf(error)}</p>{/await}
     </div>
   {/key}

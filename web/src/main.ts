@@ -39,7 +39,7 @@ addEventListener('beforeprint', () => {
 
 // `Site` plays the figures, and opens what the URL's fragment asks for: `#write`, for example, opens the script editor.
 // The manual gets no `Site`, because it has no figures, and there `#write` must simply lead to the heading "write".
-if (!isManual) mount(Site, { target: document.body, props: { inline: new InlineFigures() } });
+if (!isManual) mount(Site, { target: document.body, props: { inlineFigures: new InlineFigures() } });
 keepOffline(root(), isManual);
 
 /** The page or heading that a broken link has asked for. Empty if the link that led here was not broken. */

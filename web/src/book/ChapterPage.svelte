@@ -9,19 +9,21 @@
   import StepText from './StepText.svelte';
 
   const { chapter, manual }: { chapter: Chapter; manual: Manual } = $props();
-  const { number, title, summary, parts } = $derived(chapter);
+  const { number, title, summary, sections } = $derived(chapter);
 
   /** Chapters are numbered from 1. */
   const chapterIndex = $derived(number - 1);
   const challenges = $derived(CHALLENGES.filter((challenge) => challenge.chapter === chapterIndex));
   const previous = $derived(CHAPTERS[chapterIndex - 1]);
   const next = $derived(CHAPTERS[chapterIndex + 1]);
+  /** A playground is a cluster to play with. Unlike other lessons, it has no references to papers. */
+  const opensWithPlayground = $derived(!sections[0]?.played.references);
   /** The playground follows the last chapter. */
   const nextAddress = $derived(next ? `${next.folder}/` : '#play');
 </script>
 
-{#snippet sections()}<nav class="sections" aria-label="Sections">
-    {#each parts as { entry } (entry.name)}<a href="#{entry.name}">{entry.terms[0] ?? entry.title}</a>{/each}
+{#snippet sectionLinks()}<nav class="sections" aria-label="Sections">
+    {#each sections as { lesson } (lesson.name)}<a href="#{lesson.name}">{lesson.terms[0] ?? lesson.title}</a>{/each}
   </nav>{/snippet}
 
 <Banner />
@@ -29,20 +31,20 @@
   <p class="kicker">Chapter {number}</p>
   <h1>{title}</h1>
   <p class="summary">{summary}</p>
-  <!-- The list of sections comes first, unless the chapter opens with a playground, which has no references. -->
-  {#if parts[0]?.played.references}{@render sections()}{/if}
-  {#each parts as { before, hasGuess, entry, played, anchors, firstFigure } (entry.name)}
+  <!-- The links to the sections come first, or else right after the playground. -->
+  {#if !opensWithPlayground}{@render sectionLinks()}{/if}
+  {#each sections as { markdownBefore, hasGuess, lesson, played, anchors, firstFigure } (lesson.name)}
     {@const { steps, references } = played}
-    {@const tours = toursOf(manual, sectionOf(entry))}
-    {@html paragraphs(before)}
-    <section id={entry.name}>
+    {@const tours = toursOf(manual, sectionOf(lesson))}
+    {@html paragraphs(markdownBefore)}
+    <section id={lesson.name}>
       {#each anchors as id (id)}<span {id} class="anchor"></span>{/each}
-      <h2><a href="#{entry.name}">{entry.terms[0] ?? entry.title}</a></h2>
-      {#if references}<p class="question">{entry.title}</p>{/if}
+      <h2><a href="#{lesson.name}">{lesson.terms[0] ?? lesson.title}</a></h2>
+      {#if references}<p class="question">{lesson.title}</p>{/if}
       {#each references?.about ?? [] as paragraph, index (index)}<p>{@html inline(paragraph)}</p>{/each}
 
       {#each steps as step, index (index)}<StepText
-          name={entry.name}
+          name={lesson.name}
           hasGuess={hasGuess && index === 0}
           {step}
           number="{number}.{firstFigure + index}" />{/each}
@@ -63,14 +65,14 @@
         </div>
       {/if}
     </section>
-    {#if !references}{@render sections()}{/if}{/each}
+    {#if !references}{@render sectionLinks()}{/if}{/each}
   {#if challenges.length > 0}
     <section id="challenges">
       <h2><a href="#challenges">Challenges</a></h2>
       <p>Now you make the moves, and the checkers decide.</p>
       <ul class="challenges">
-        {#each challenges as entry (entry.name)}<li>
-            <a class="link" href="#challenge/{entry.name}">{entry.title}</a>
+        {#each challenges as { name, title } (name)}<li>
+            <a class="link" href="#challenge/{name}">{title}</a>
           </li>{/each}
       </ul>
     </section>

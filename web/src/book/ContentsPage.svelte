@@ -8,13 +8,13 @@
 
   const { title, summary, chapters }: { title: string; summary: string; chapters: Chapter[] } = $props();
 
-  const parts = $derived(chapters.flatMap(({ parts }) => parts));
-  const coverStep = $derived(parts.find(({ entry }) => entry.name === 'stale')!.played.steps[0]!);
+  const allSections = $derived(chapters.flatMap(({ sections }) => sections));
+  const coverStep = $derived(allSections.find(({ lesson }) => lesson.name === 'stale')!.played.steps[0]!);
   const terms = $derived(TOPICS.flatMap(withSources).toSorted((a, b) => a.term.localeCompare(b.term, 'en')));
 
   /** A topic with the first paper and the textbook section that its lesson cites. Empty if that has no references. */
   function withSources(topic: Topic) {
-    const references = parts.find(({ entry }) => entry === topic.entry)?.played.references;
+    const references = allSections.find(({ lesson }) => lesson === topic.lesson)?.played.references;
     if (!references) return [];
 
     const [citation, paperAddress] = references.papers[0] ?? [];
@@ -33,13 +33,13 @@
     Read it in order, or look up <a class="link" href="#index">a term</a>. Any figure can be enlarged, and the arrow
     keys then walk through the book as slides.
   </p>
-  {#each chapters as { number, folder, title, summary, parts } (folder)}
+  {#each chapters as { number, folder, title, summary, sections } (folder)}
     <section class="chapter">
       <h2><a href="../{folder}/">{number}. {title}</a></h2>
       <p>{summary}</p>
       <nav class="sections" aria-label={title}>
-        {#each parts as { entry } (entry.name)}<a href="../{folder}/#{entry.name}">
-            {entry.terms[0] ?? entry.title}
+        {#each sections as { lesson } (lesson.name)}<a href="../{folder}/#{lesson.name}">
+            {lesson.terms[0] ?? lesson.title}
           </a>{/each}
       </nav>
     </section>

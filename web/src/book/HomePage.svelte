@@ -16,9 +16,9 @@
   const serverWithSiblings = $derived(finalPictureOf('siblings').servers[1]!);
 
   /** The picture with which the first step of a lesson ends. */
-  function finalPictureOf(lesson: string) {
-    const part = chapters.flatMap(({ parts }) => parts).find(({ entry }) => entry.name === lesson)!;
-    return part.played.steps[0]!.last.scene.picture;
+  function finalPictureOf(lessonName: string) {
+    const section = chapters.flatMap(({ sections }) => sections).find(({ lesson }) => lesson.name === lessonName)!;
+    return section.played.steps[0]!.last.scene.picture;
   }
 </script>
 

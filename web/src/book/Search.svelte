@@ -25,11 +25,11 @@
   const found = $derived(query.trim() ? finder?.find(query) : undefined);
 
   $effect(() => {
-    if (query) void load();
+    if (query) void loadFinderOnce();
   });
 
   /** Loads the finder once. After a failure, the next call tries again. */
-  function load(): Promise<void> {
+  function loadFinderOnce(): Promise<void> {
     loading ??= loadFinder();
     return loading;
   }
@@ -45,7 +45,7 @@
   }
 
   /** Closes the results once the browser has followed the link that was clicked. */
-  function close() {
+  function closeAfterClick() {
     setTimeout(() => {
       query = '';
     });
@@ -54,7 +54,7 @@
   /** Follows the first result. The user may press Enter before the finder has loaded and the results are drawn. */
   async function onsubmit(event: SubmitEvent) {
     event.preventDefault();
-    await load();
+    await loadFinderOnce();
     await tick();
     form.querySelector('a')?.click();
   }
@@ -79,20 +79,20 @@
     aria-label="Find a topic"
     placeholder="Find a topic"
     autocomplete="off"
-    onfocus={load}
+    onfocus={loadFinderOnce}
     bind:value={query} />
   <div class="results" aria-live="polite" hidden={!query.trim()}>
     {#if missing && query === initialQuery}<p>Nothing has the address “{missing}”.</p>{/if}
     {#if found?.areGuesses && found.results.length > 0}<p>No topic matches. These come closest:</p>{/if}
     {#each found?.results ?? [] as { term, title, address, excerpt }, place (address)}
-      <a href={root + address} onclick={close}>
+      <a href={root + address} onclick={closeAfterClick}>
         <b>{term}</b>
         {title}
         {#if excerpt && place < EXCERPTS_MAX}<q>{excerpt}</q>{/if}
       </a>
     {:else}
       {#if found || hasFailed}
-        <a href="{root}book/#index" onclick={close}>
+        <a href="{root}book/#index" onclick={closeAfterClick}>
           <b>{found ? 'No topic matches' : 'The search could not be loaded'}</b> See all terms in the index
         </a>
       {:else}<p>Searching…</p>{/if}

@@ -10,7 +10,7 @@
 import { flushSync, mount, unmount } from 'svelte';
 import FigureView from '../figure/Figure.svelte';
 import type { Figure } from '../figure/state.svelte';
-import { open, openDrawn } from '../figure/open';
+import { open, openWithFirstScene } from '../figure/open';
 import { figureAddress, parseAddress, type RunAddress } from '../state/address';
 
 /** How many figures that are out of view keep their workers. */
@@ -31,8 +31,8 @@ class Slot {
   /** The address fragment that opens the figure as the reader has left it. */
   private fragment: string;
 
-  constructor(readonly frame: HTMLElement) {
-    this.fragment = frame.dataset['figure']!;
+  constructor(readonly container: HTMLElement) {
+    this.fragment = container.dataset['figure']!;
 
     // The live figure is mounted once it has something to show, and is removed while the text is covered.
     const isReady = $derived(!this.isCovered && Boolean(this.figure?.run.scene ?? this.figure?.run.failure));
@@ -42,8 +42,8 @@ class Slot {
         if (!isReady) return;
 
         const focused = document.activeElement;
-        const view = mount(FigureView, { target: frame, props: { figure: this.figure!, size: 'inline' } });
-        queueMicrotask(() => this.takeOver(focused));
+        const view = mount(FigureView, { target: container, props: { figure: this.figure!, size: 'inline' } });
+        queueMicrotask(() => this.adoptEarlyInput(focused));
         return () => void unmount(view);
       });
     });
@@ -56,13 +56,13 @@ class Slot {
     const address = parseAddress(this.fragment) as RunAddress & { kind: 'figure' };
     // The first figure of a page has its first scene embedded as JSON, so it can be drawn before the core has loaded.
     // That scene is used only once, and not if the address carries a changed run (`packed`).
-    const opening = this.frame.querySelector(':scope > script');
+    const opening = this.container.querySelector(':scope > script');
     opening?.remove();
-    const isDrawn = opening && !address.packed;
+    const canDrawAtOnce = opening && !address.packed;
 
-    // The fragment comes from this page, and not from somebody else's link.
-    const isOwn = true;
-    const figure = isDrawn ? openDrawn(address, JSON.parse(opening.textContent)) : open(address, isOwn);
+    const figure = canDrawAtOnce
+      ? openWithFirstScene(address, JSON.parse(opening.textContent))
+      : open(address, { isOwn: true });
     this.figure = figure;
     return figure;
   }
@@ -80,11 +80,11 @@ class Slot {
       }
     }
     // Stop the worker only now, because `figure.fragment()` needs it.
-    figure?.run.attach(null);
+    figure?.run.close();
   }
 
   /** Gives the live figure the focus, clicks and inputs that the reader has given to the still one. */
-  private takeOver(focused: Element | null): void {
+  private adoptEarlyInput(focused: Element | null): void {
     // The live controls must be in the document first.
     flushSync();
     const still = this.controlsIn('.still');
@@ -95,7 +95,7 @@ class Slot {
     counterpartOf(focused)?.focus({ preventScroll: true });
     if (matchMedia('(prefers-reduced-motion: reduce)').matches) this.figure?.run.pause('waiting');
 
-    const usedHere = usedEarly.filter((control) => this.frame.contains(control));
+    const usedHere = usedEarly.filter((control) => this.container.contains(control));
     for (const used of usedHere) {
       const counterpart = counterpartOf(used);
       usedEarly.splice(usedEarly.indexOf(used), 1);
@@ -105,7 +105,7 @@ class Slot {
 
   /** The controls of the still or the live version of the figure, other than those in its diagram. */
   private controlsIn(version: '.still' | '.run'): HTMLElement[] {
-    const controls = this.frame.querySelectorAll<HTMLElement>(`:scope > ${version} :is(${CONTROLS})`);
+    const controls = this.container.querySelectorAll<HTMLElement>(`:scope > ${version} :is(${CONTROLS})`);
     return [...controls].filter((control) => !control.closest('.diagram'));
   }
 }
@@ -125,7 +125,9 @@ function repeatUse(still: Element, live: HTMLElement): void {
 
 /** All figures in the text of a page. */
 export class InlineFigures {
-  private readonly slots = [...document.querySelectorAll<HTMLElement>('[data-figure]')].map((frame) => new Slot(frame));
+  private readonly slots = [...document.querySelectorAll<HTMLElement>('[data-figure]')].map(
+    (container) => new Slot(container),
+  );
   /** The slots that have a live figure, the most recently seen last. */
   private readonly awake = new Set<Slot>();
   private readonly inView = new Set<Element>();
@@ -139,9 +141,10 @@ export class InlineFigures {
       }
 
       clearTimeout(timer);
-      timer = window.setTimeout(() => this.wakeVisible(), this.awake.size > 0 ? DWELL_MS : 0);
+      const isFirstToWake = this.awake.size === 0;
+      timer = window.setTimeout(() => this.wakeVisible(), isFirstToWake ? 0 : DWELL_MS);
     });
-    for (const { frame } of this.slots) observer.observe(frame);
+    for (const { container } of this.slots) observer.observe(container);
 
     // Most readers begin at the top, and the first figure can load while the page is laid out.
     const startsAtTop = !location.hash && !location.search;
@@ -153,11 +156,13 @@ export class InlineFigures {
    * run replaces the figure's own.
    */
   enlarge(address: RunAddress & { kind: 'figure' }): Figure | undefined {
-    const slot = this.slots.find(({ frame }) => frame.dataset['figure'] === figureAddress(address.name, address.step));
+    const slot = this.slots.find(
+      ({ container }) => container.dataset['figure'] === figureAddress(address.name, address.step),
+    );
     if (!slot) return undefined;
 
     if (address.build || address.packed) {
-      slot.figure?.run.attach(null);
+      slot.figure?.run.close();
       slot.figure = open(address);
     }
     return this.wake(slot);
@@ -168,21 +173,21 @@ export class InlineFigures {
   }
 
   /** Notes whether another screen covers the text. */
-  cover(isCovered: boolean): void {
+  setCovered(isCovered: boolean): void {
     for (const slot of this.slots) slot.isCovered = isCovered;
     this.wakeVisible();
   }
 
-  /** Gives the keyboard back to the button that has enlarged a figure. If `scrolls`, the figure is brought into view. */
-  focus(figure: Figure, scrolls: boolean): void {
-    const frame = this.slots.find((slot) => slot.figure === figure)?.frame;
-    if (scrolls) frame?.scrollIntoView({ block: 'center' });
-    frame?.querySelector<HTMLElement>(':scope > .run .enlarge')?.focus({ preventScroll: true });
+  /** Gives the keyboard focus back to the button that has enlarged a figure. */
+  focus(figure: Figure, { scrollsIntoView }: { scrollsIntoView: boolean }): void {
+    const container = this.slots.find((slot) => slot.figure === figure)?.container;
+    if (scrollsIntoView) container?.scrollIntoView({ block: 'center' });
+    container?.querySelector<HTMLElement>(':scope > .run .enlarge')?.focus({ preventScroll: true });
   }
 
   private wakeVisible(): void {
     for (const slot of this.slots) {
-      if (this.inView.has(slot.frame) && !slot.isCovered) this.wake(slot);
+      if (this.inView.has(slot.container) && !slot.isCovered) this.wake(slot);
     }
   }
 
@@ -193,7 +198,7 @@ export class InlineFigures {
     this.awake.add(slot);
 
     // The end of the list was seen most recently, and stays awake.
-    const outOfView = [...this.awake].filter(({ frame }) => !this.inView.has(frame));
+    const outOfView = [...this.awake].filter(({ container }) => !this.inView.has(container));
     for (const old of outOfView.slice(0, -AWAKE_OUT_OF_VIEW_MAX)) {
       this.awake.delete(old);
       void old.sleep();

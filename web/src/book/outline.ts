@@ -1,4 +1,11 @@
-/** Reads the file of a chapter: Markdown, in which a line such as `@lesson election` stands for a section. */
+/**
+ * Reads the Markdown file of a chapter of the book, and divides it into sections.
+ *
+ * Each section presents one lesson, which has run in the simulator before. A "directive" line says which:
+ * - `@lesson election` inserts the lesson named `election`.
+ * - `@guess election` does the same, and lets the reader choose an answer to its first question.
+ * - `@playground NAME` inserts a lesson that is only a cluster to play with.
+ */
 import { anchorOf } from '../state/anchor';
 import { ENTRIES, type Entry } from '../state/course';
 import type { Played } from './play';
@@ -11,71 +18,79 @@ export interface Chapter {
   title: string;
   /** The first paragraph. */
   summary: string;
-  parts: Part[];
+  sections: Section[];
 }
 
-/** A section, and the Markdown before it. */
-export interface Part {
-  before: string;
-  /** Whether the section's first question has answers to choose from. `@guess` asks for that. */
+export interface Section {
+  markdownBefore: string;
+  /** Whether the lesson's first question has answers to choose from. */
   hasGuess: boolean;
-  /** The section's lesson, as the course lists it. */
-  entry: Entry;
-  /** The texts and pictures that the lesson's script has produced. */
+  lesson: Entry;
+  /** The texts and pictures that the lesson has produced in the simulator. Each of its steps is one figure. */
   played: Played;
-  /** The anchors of the section's terms, except for those that are names of sections. */
+  /** An HTML id for each technical term that the lesson introduces, unless a section has that id already. */
   anchors: string[];
   /** The number of the section's first figure within the chapter, counted from 1. */
   firstFigure: number;
 }
 
-/** A line such as `@lesson election`, and the Markdown between it and the next such line. */
-interface Marker {
+interface Directive {
   line: string;
-  name: string | undefined;
-  after: string;
+  lessonName: string | undefined;
+  /** The Markdown up to the next directive. */
+  markdownAfter: string;
 }
 
-/** Reads a chapter. `played` has each script by its path. Throws, with the line, if a section names no lesson. */
-export function outline(path: string, text: string, played: Map<string, Played>): Chapter {
+/** Throws, with the number of the line, if the chapter has a mistake. */
+export function readChapter(path: string, text: string, playedByPath: Map<string, Played>): Chapter {
+  const mistake = (line: number, message: string) => new Error(`web/lessons/${path}: line ${line}: ${message}`);
+
   const [, number, folder = ''] = /(\d+)-(.*)\.md$/.exec(path) ?? [];
-  const { head, markers } = splitAtMarkers(text);
+  const { head, directives } = splitAtDirectives(text);
   // The head is a heading, a blank line, a summary on one line, and then any Markdown that opens the chapter.
   const [, title, summary = '', opening = ''] = /^# (.*)\n\n(.*)\n([^]*)/.exec(head) ?? [];
-  if (title === undefined) throw new Error(`web/lessons/${path}: line 1: begin with a heading and a summary`);
+  if (title === undefined) throw mistake(1, 'begin with a heading and a summary');
 
-  const names = markers.map(({ name }) => name);
-  const parts: Part[] = [];
-  let before = opening;
+  // The id of a section is the name of its lesson.
+  const sectionIds = directives.map(({ lessonName }) => lessonName);
+  const sections: Section[] = [];
+  let markdownBefore = opening;
   let firstFigure = 1;
 
-  for (const { line, name, after } of markers) {
-    const entry = ENTRIES.find((known) => known.name === name && known.kind !== 'challenge');
-    // The path of an entry begins with `./`.
-    const script = entry && played.get(entry.path.slice(2));
-    // A lesson's script must have references to read on from. Only a playground needs none.
-    const isPlayground = line.startsWith('@playground ');
-    if (!entry || !script || !(isPlayground || script.references)) {
-      const lineNumber = text.split('\n').indexOf(line) + 1;
-      throw new Error(`web/lessons/${path}: line ${lineNumber}: no lesson with a \`term\` has this name`);
-    }
+  for (const directive of directives) {
+    const found = findLesson(directive, playedByPath);
+    if (!found) throw mistake(text.split('\n').indexOf(directive.line) + 1, 'no lesson with a `term` has this name');
 
-    const anchors = entry.terms.map(anchorOf).filter((anchor) => !names.includes(anchor));
-    parts.push({ before, hasGuess: line.startsWith('@guess '), entry, played: script, anchors, firstFigure });
-    before = after;
-    firstFigure += script.steps.length;
+    const { lesson, played } = found;
+    const hasGuess = directive.line.startsWith('@guess ');
+    const anchors = lesson.terms.map(anchorOf).filter((anchor) => !sectionIds.includes(anchor));
+    sections.push({ markdownBefore, hasGuess, lesson, played, anchors, firstFigure });
+
+    markdownBefore = directive.markdownAfter;
+    firstFigure += played.steps.length;
   }
-  return { number: Number(number), folder, title, summary, parts };
+  return { number: Number(number), folder, title, summary, sections };
 }
 
-function splitAtMarkers(text: string): { head: string; markers: Marker[] } {
+/** The lesson that a directive names, if it exists and is fit to be a section. */
+function findLesson({ line, lessonName }: Directive, playedByPath: Map<string, Played>) {
+  const lesson = ENTRIES.find(({ name, kind }) => name === lessonName && kind !== 'challenge');
+  const played = lesson && playedByPath.get(lesson.path.slice('./'.length));
+  if (!lesson || !played) return undefined;
+
+  // A section ends with the lesson's references, such as papers. Only a playground may have none.
+  const isPlayground = line.startsWith('@playground ');
+  return isPlayground || played.references ? { lesson, played } : undefined;
+}
+
+function splitAtDirectives(text: string): { head: string; directives: Directive[] } {
   // The pattern captures its line, so these lines alternate with the Markdown after them.
   const [head = '', ...pieces] = text.split(/^(@\w+ \S+)$/m);
 
-  const markers: Marker[] = [];
+  const directives: Directive[] = [];
   for (let index = 0; index < pieces.length; index += 2) {
     const line = pieces[index]!;
-    markers.push({ line, name: line.split(' ')[1], after: pieces[index + 1] ?? '' });
+    directives.push({ line, lessonName: line.split(' ')[1], markdownAfter: pieces[index + 1] ?? '' });
   }
-  return { head, markers };
+  return { head, directives };
 }

@@ -9,6 +9,9 @@ import type { Snapshot } from '../source/source';
 
 export type Core = typeof import('kv-wasm');
 
+const FRAMES_PER_CALL = 1_000;
+const NO_TIME_LIMIT = Infinity;
+
 export interface Step {
   /** The texts before and after the question. */
   text: Text;
@@ -23,23 +26,24 @@ export interface Step {
 
 export interface Played {
   steps: Step[];
-  /** Where to read on after the last step. */
+  /** The papers, source files and commands that the lesson recommends at its end. */
   references: References | undefined;
 }
 
 /** Fails with the path and the line if the script has a mistake, or one of its claims is false. */
-export function play(core: Core, path: string, source: string): Played {
+export function play(core: Core, path: string, script: string): Played {
   try {
     // A challenge has no figures, and is opened only to find its mistakes.
     if (path.startsWith('challenges/')) {
-      core.Simulation.challenge({ build: '', source, moves: [] }, 'as_written').free();
+      core.Simulation.challenge({ build: '', source: script, moves: [] }, 'as_written').free();
       return { steps: [], references: undefined };
     }
 
-    const simulation = new core.Simulation(source, 0);
+    const firstStep = 0;
+    const simulation = new core.Simulation(script, firstStep);
     const steps = Array.from({ length: simulation.scene().text.steps }, (_, step) => ({
       ...playStep(simulation, step),
-      script: source,
+      script,
     }));
     simulation.free();
     return { steps, references: steps.at(-1)?.text.references };
@@ -54,7 +58,7 @@ function playStep(simulation: Simulation, step: number): Omit<Step, 'script'> {
 
   // `go` presses the step's button.
   simulation.act('go');
-  while (simulation.scene().text.phase === 'playing') simulation.play(1_000, Infinity);
+  while (simulation.scene().text.phase === 'playing') simulation.play(FRAMES_PER_CALL, NO_TIME_LIMIT);
   const last = snapshotOf(simulation);
 
   // The texts up to the question come from the first scene, because the roles of the servers may have changed since.

@@ -16,35 +16,35 @@ export class ReadingPlace {
   /** The fragment of the address while the text is shown, and null while it is covered. */
   #fragment: string | null = null;
   /** The place at which the reader has left the text, while that is covered. */
-  #left: Place | null = null;
+  #savedPlace: Place | null = null;
 
   /**
    * Must be called whenever an address shows the text. Scrolls back to where the reader left it, unless the address now
    * has another fragment. Returns whether a place was saved.
    */
-  arrive(): boolean {
-    const left = this.#left;
-    this.#left = null;
+  restore(): boolean {
+    const savedPlace = this.#savedPlace;
+    this.#savedPlace = null;
     this.#fragment = location.hash;
 
     // A link may lead from the covering screen to another place in the text.
-    if (left?.fragment !== location.hash) return left !== null;
+    if (savedPlace?.fragment !== location.hash) return savedPlace !== null;
 
-    const restore = () => scrollBy(0, left.element.getBoundingClientRect().top - left.top);
-    restore();
+    const scrollBack = () => scrollBy(0, savedPlace.element.getBoundingClientRect().top - savedPlace.top);
+    scrollBack();
     // The browser may scroll only after this event.
-    requestAnimationFrame(restore);
+    requestAnimationFrame(scrollBack);
     return true;
   }
 
   /** Must be called before an address covers the text. */
-  leave(): void {
+  save(): void {
     const fragment = this.#fragment;
     this.#fragment = null;
     if (fragment === null) return;
 
     const parts = [...document.querySelectorAll('.reader > *')];
     const element = parts.find((part) => part.getBoundingClientRect().bottom > 0);
-    if (element) this.#left = { fragment, element, top: element.getBoundingClientRect().top };
+    if (element) this.#savedPlace = { fragment, element, top: element.getBoundingClientRect().top };
   }
 }

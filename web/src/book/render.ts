@@ -6,7 +6,7 @@
  * picture of each figure. The manual is made from the Markdown files of the repository.
  */
 import { render } from 'svelte/server';
-import shell from '../../index.html?raw';
+import indexHtml from '../../index.html?raw';
 import { rootOf } from '../manual/links';
 import { passagesOf, readManual, type Manual } from '../manual/manual';
 import manualStyles from '../manual/manual.css?inline';
@@ -17,7 +17,7 @@ import { ENTRIES, entryNamed, HOME } from '../state/course';
 import ChapterPage from './ChapterPage.svelte';
 import HomePage from './HomePage.svelte';
 import ContentsPage from './ContentsPage.svelte';
-import { outline, type Chapter } from './outline';
+import { readChapter, type Chapter } from './outline';
 import { play, type Core, type Played } from './play';
 import { passagesOfBook } from './topics';
 
@@ -52,10 +52,10 @@ type Page = { folder: string; title: string; summary: string; body: string };
 /** The text of each file by its path, and the images in use. Fails with the place of any mistake in the sources. */
 export function renderSite(sources: Sources, assets: Assets): { files: Map<string, string>; images: string[] } {
   const manual = readManual(sources.documents);
-  const played = new Map([...sources.scripts].map(([path, text]) => [path, play(sources.core, path, text)]));
-  const chapters = [...sources.chapters].map(([path, text]) => outline(path, text, played));
+  const playedByPath = new Map([...sources.scripts].map(([path, text]) => [path, play(sources.core, path, text)]));
+  const chapters = [...sources.chapters].map(([path, text]) => readChapter(path, text, playedByPath));
 
-  const bookPages = renderBook(chapters, played, manual);
+  const bookPages = renderBook(chapters, playedByPath, manual);
   const manualPages = manual.pages.map((page) => ({
     ...page,
     body: render(ManualPage, { props: { manual, page } }).body,
@@ -76,14 +76,14 @@ export function renderSite(sources: Sources, assets: Assets): { files: Map<strin
 
 /** Throws if a lesson is in no chapter. */
 function checkNoLessonIsForgotten(chapters: Chapter[]): void {
-  const sections = chapters.flatMap(({ parts }) => parts.map(({ entry }) => entry));
+  const included = chapters.flatMap(({ sections }) => sections.map(({ lesson }) => lesson));
   const lessons = ENTRIES.filter(({ kind, name }) => kind === 'lesson' && name !== HOME);
-  const forgotten = lessons.find((lesson) => !sections.includes(lesson));
+  const forgotten = lessons.find((lesson) => !included.includes(lesson));
   if (forgotten) throw new Error(`no file in web/lessons/chapters has the line \`@lesson ${forgotten.name}\`; add it`);
 }
 
 /** The table of contents, the home page and the chapters. */
-function renderBook(chapters: Chapter[], played: Map<string, Played>, manual: Manual): Page[] {
+function renderBook(chapters: Chapter[], playedByPath: Map<string, Played>, manual: Manual): Page[] {
   checkNoLessonIsForgotten(chapters);
 
   const pages = chapters.map((chapter) => ({
@@ -92,9 +92,9 @@ function renderBook(chapters: Chapter[], played: Map<string, Played>, manual: Ma
   }));
   const contents = { ...BOOK, folder: 'book', body: render(ContentsPage, { props: { ...BOOK, chapters } }).body };
 
-  // The home page shows the first step of its lesson. An entry's path begins with `./`, and a key of `played` does not.
+  // The home page shows the first step of its lesson.
   const homePath = entryNamed(HOME).path.slice('./'.length);
-  const step = played.get(homePath)!.steps[0]!;
+  const step = playedByPath.get(homePath)!.steps[0]!;
   const home = {
     ...BOOK,
     title: step.text.title,
@@ -127,7 +127,7 @@ function htmlOf(page: Page, assets: Assets): string {
   const preview = isManual || page.folder === '' ? 'book' : page.folder;
 
   // The icon and the inline script are taken from `index.html`.
-  const shared = shell.match(/<link\s+rel="icon"[^>]*>|<script>[^]*?<\/script>/g)?.join('\n');
+  const iconAndInlineScript = indexHtml.match(/<link\s+rel="icon"[^>]*>|<script>[^]*?<\/script>/g)?.join('\n');
   const hasLiveFigures = page.folder !== 'book' && !isManual;
   const preload = hasLiveFigures ? preloadScript(root + assets.core) : '';
 
@@ -146,7 +146,7 @@ function htmlOf(page: Page, assets: Assets): string {
 <meta property="og:description" content="${summary}">
 <meta property="og:image" content="${site}previews/${preview}.png">
 <meta name="twitter:card" content="summary_large_image">
-${shared}
+${iconAndInlineScript}
 ${preload}
 <link rel="preload" href="${root}${assets.font}" as="font" crossorigin>
 <link rel="stylesheet" crossorigin href="${root}${assets.styles}">

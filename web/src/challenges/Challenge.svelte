@@ -2,7 +2,7 @@
   // The panel of a challenge, a puzzle on a simulated cluster. The goal and the buttons at the bottom stay in view, and
   // all between them scrolls. `game.board` says how the game stands. There are three kinds of challenge:
   // - The player makes moves, such as crashing servers, until the goal is reached. `par` is a good number of moves.
-  // - The same, with a `rule` of the protocol switched off. After winning, the player can replay the moves with the
+  // - The same, with a rule of the protocol switched off. After winning, the player can replay the moves with the
   //   rule back on, to see that it prevents the harm.
   // - The player sets sliders, and these settings must survive a number of `attacks`.
   import type { Text } from 'kv-wasm';
@@ -12,7 +12,7 @@
   import { count } from '../state/format';
   import type { Figure } from '../figure/state.svelte';
   import type { Game } from './game.svelte';
-  import { play } from '../figure/open';
+  import { openChallenge } from '../figure/open';
   import { turnTo, urlOf } from '../state/address';
   import { CHALLENGES } from '../state/course';
   import CopyLink from './CopyLink.svelte';
@@ -21,7 +21,19 @@
   import { homeworkUrl } from './solution';
 
   const { figure, game, text }: { figure: Figure; game: Game; text: Text } = $props();
-  const { goal, parts, rule, par, hints, made, sliders, attacks, status, verdict, takeaway } = $derived(game.board);
+  const {
+    goal,
+    parts: subgoals,
+    rule: disabledRule,
+    par,
+    hints,
+    made: movesMade,
+    sliders,
+    attacks,
+    status,
+    verdict,
+    takeaway,
+  } = $derived(game.board);
   const [attacksSurvived, attacksNeeded] = $derived(attacks);
   /** Whether the player chooses settings that must survive attacks, instead of making moves. */
   const hasAttacks = $derived(attacksNeeded > 0);
@@ -31,8 +43,8 @@
   /** Whether the moves also win in the replay, so that they did not depend on the missing rule. */
   const winsDespiteRule = $derived(isReplay && status === 'solved');
 
-  const score = $derived(`${count(made.length, hasAttacks ? 'change' : 'move')}, par ${par}`);
-  const shownHints = $derived(isOver ? [] : hints.slice(0, game.hints));
+  const score = $derived(`${count(movesMade.length, hasAttacks ? 'change' : 'move')}, par ${par}`);
+  const shownHints = $derived(isOver ? [] : hints.slice(0, game.hintsShown));
   const shownVerdict = $derived.by(() => {
     if (!isReplay) return verdict;
     if (winsDespiteRule) return 'These moves win with the rule, too, so they do not show why it is needed.';
@@ -44,7 +56,7 @@
   });
 
   /** The challenge after this one, if this is a built-in one. */
-  const next = $derived(figure.entry && CHALLENGES[CHALLENGES.indexOf(figure.entry) + 1]);
+  const nextChallenge = $derived(figure.entry && CHALLENGES[CHALLENGES.indexOf(figure.entry) + 1]);
   let body: HTMLElement;
 
   // When the challenge is over, its result comes into view.
@@ -75,19 +87,19 @@
   }
 </script>
 
-<article data-status={status} aria-busy={game.pending > 0}>
+<article data-status={status} aria-busy={game.unansweredCalls > 0}>
   <h1>{text.title}</h1>
   <div class="goal {status}">
     <p>
       <b>{status === 'solved' ? '✓ Solved:' : 'Goal:'}</b>
       <Rich text={goal} /> <small title="Par is the length of a good solution.">{score}</small>
     </p>
-    {#if parts.length > 0 && status !== 'solved'}
+    {#if subgoals.length > 0 && status !== 'solved'}
       <ul class="parts" aria-label="Parts of the goal">
-        {#each parts as [part, isReached], index (index)}
+        {#each subgoals as [subgoal, isReached], index (index)}
           <li class:new={isReached}>
             <span role="img" aria-label={isReached ? 'Done:' : 'To do:'}>{isReached ? '✓' : '○'}</span>
-            {part}
+            {subgoal}
           </li>
         {/each}
       </ul>
@@ -107,7 +119,10 @@
     {:else if takeaway && !winsDespiteRule}
       <p class="takeaway"><Rich text={takeaway} /></p>
     {/if}
-    {#if rule}<p class="rule" class:back={isReplay}><b>{isReplay ? 'Back on:' : 'Switched off:'}</b> {rule}</p>{/if}
+    {#if disabledRule}<p class="rule" class:back={isReplay}>
+        <b>{isReplay ? 'Back on:' : 'Switched off:'}</b>
+        {disabledRule}
+      </p>{/if}
     <div class="hints" aria-live="polite">
       {#each shownHints as hint, index (index)}
         <p class="hint"><b>Hint {index + 1}:</b> <Rich text={hint} /></p>
@@ -115,12 +130,12 @@
     </div>
     {#if isOver}
       <div class="onward">
-        {#if rule && !isReplay}
-          <button class="main" onclick={() => play(figure, game.solution, 'correct')}>
+        {#if disabledRule && !isReplay}
+          <button class="main" onclick={() => openChallenge(figure, game.solution, { core: 'correct' })}>
             Replay against the correct core
           </button>
-        {:else if next}<button class="main" onclick={() => turnTo(`#challenge/${next.name}`)}>
-            Next: {next.title}
+        {:else if nextChallenge}<button class="main" onclick={() => turnTo(`#challenge/${nextChallenge.name}`)}>
+            Next: {nextChallenge.title}
           </button>{/if}
       </div>
     {:else if !hasAttacks}
@@ -130,9 +145,9 @@
       <div class="sliders">
         {#each sliders as slider (slider.name)}<Slider adjuster={figure} {slider} />{/each}
       </div>
-    {:else if made.length > 0}
+    {:else if movesMade.length > 0}
       <ol aria-label="Your moves">
-        {#each made as { description, effects }, index (index)}
+        {#each movesMade as { description, effects }, index (index)}
           <li>
             <b>{description}.</b>{#each effects as { text, tone }, index (index)}<span class:harm={tone === 'old'}>
                 {` ${text}`}
@@ -153,15 +168,15 @@
   {/if}
   <div class="bar">
     {#if isReplay}
-      <button class="plain-button" onclick={() => play(figure, game.solution, 'as_written')}>
+      <button class="plain-button" onclick={() => openChallenge(figure, game.solution, { core: 'as_written' })}>
         Switch the rule off again
       </button>
     {:else}
-      <button class="plain-button" aria-disabled={made.length === 0} onclick={() => game.undo(1)}>Undo</button>
+      <button class="plain-button" aria-disabled={movesMade.length === 0} onclick={() => game.undo(1)}>Undo</button>
     {/if}
     {#if hints.length > 0 && !isOver}
       <button class="plain-button" onclick={showNextHint}>
-        Hint {Math.min(game.hints + 1, hints.length)} of {hints.length}
+        Hint {Math.min(game.hintsShown + 1, hints.length)} of {hints.length}
       </button>
     {/if}
     {#if !game.solution.student}

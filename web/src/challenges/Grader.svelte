@@ -21,50 +21,50 @@
   let needsVariants = $state(true);
   let rows = $state.raw<Row[]>([]);
   /** How many rows there will be when all links are graded. */
-  let total = $state(0);
+  let linkCount = $state(0);
   let error = $state('');
   let grading: Grading | undefined;
 
   const table = $derived(tabulate(rows));
-  const failed = $derived(rows.filter(({ result }) => result !== 'solved'));
-  const summary = $derived(total > 0 ? `Links: ${RESULTS.map(tally).join(', ')}` : '');
+  const unsolvedRows = $derived(rows.filter(({ result }) => result !== 'solved'));
+  const summary = $derived(linkCount > 0 ? `Links: ${RESULTS.map(describeCount).join(', ')}` : '');
 
-  onDestroy(forget);
+  onDestroy(reset);
 
   /** How many links have a result, as in "3 solved". */
-  function tally(result: Row['result']): string {
+  function describeCount(result: Row['result']): string {
     const matching = rows.filter((row) => row.result === result);
     return `${matching.length} ${result}`;
   }
 
   /** Stops grading, and clears the table. Grades must not outlive the texts that they are about. */
-  function forget() {
+  function reset() {
     grading?.close();
     grading = undefined;
     rows = [];
-    total = 0;
+    linkCount = 0;
     error = '';
   }
 
   async function grade() {
     try {
       const builtIn = await Promise.all(CHALLENGES.map(textOf));
-      const all = submissions(links);
-      forget();
+      const submitted = submissions(links);
+      reset();
 
       const current = new Grading(ownChallenges, builtIn, needsVariants);
       grading = current;
-      total = all.length;
+      linkCount = submitted.length;
       await current.checkTexts();
 
-      for (const submission of all) {
+      for (const submission of submitted) {
         const row = await current.grade(submission);
         // The teacher may have changed a text or started again in the meantime.
         if (current !== grading) return;
         rows = [...rows, row];
       }
     } catch (thrown) {
-      total = 0;
+      linkCount = 0;
       error = `Nothing was graded, because a challenge cannot be played. ${messageOf(thrown)}`;
     }
   }
@@ -77,20 +77,20 @@
   <p>The moves in each link are played in your copy of its challenge. Nothing leaves this browser.</p>
   <label>
     Links for any challenges, one on each line, with the student’s name or code before it
-    <textarea class="script links" rows="5" spellcheck="false" bind:value={links} oninput={forget}></textarea>
+    <textarea class="script links" rows="5" spellcheck="false" bind:value={links} oninput={reset}></textarea>
   </label>
   <label>
     Your own challenges, if you have set any, one after the other
-    <textarea class="script" rows="2" spellcheck="false" bind:value={ownChallenges} oninput={forget}></textarea>
+    <textarea class="script" rows="2" spellcheck="false" bind:value={ownChallenges} oninput={reset}></textarea>
   </label>
   <label class="option">
-    <input type="checkbox" bind:checked={needsVariants} onchange={forget} /> Accept only each student’s own variant
+    <input type="checkbox" bind:checked={needsVariants} onchange={reset} /> Accept only each student’s own variant
   </label>
   <div class="actions">
     <button class="main" disabled={!links.trim()} onclick={grade}>Grade</button>
-    {#if rows.length < total}
-      <progress aria-label="Links graded" value={rows.length} max={total}></progress>
-    {:else if total > 0}
+    {#if rows.length < linkCount}
+      <progress aria-label="Links graded" value={rows.length} max={linkCount}></progress>
+    {:else if linkCount > 0}
       <button class="plain-button" onclick={() => download('grades', 'csv', toCsv(table))}>Export CSV</button>
     {/if}
     <span role="status">
@@ -129,9 +129,9 @@
       </table>
     </div>
   {/if}
-  {#if failed.length > 0}
+  {#if unsolvedRows.length > 0}
     <ul aria-label="Links that do not count">
-      {#each failed as { line, name, result, reason }, index (index)}
+      {#each unsolvedRows as { line, name, result, reason }, index (index)}
         <li class="reason">Line {line}{name && `, ${name}`}: <span class="failed">{result}</span>. {reason}</li>
       {/each}
     </ul>

@@ -1,6 +1,6 @@
 <script lang="ts">
   // Asks a student for the name that chooses their variant of a challenge, and then shows it.
-  import { playAs } from '../figure/open';
+  import { openChallengeAs } from '../figure/open';
   import { isHomework } from '../state/address';
   import type { Figure } from '../figure/state.svelte';
   import { STUDENT_MAX } from './solution';
@@ -8,15 +8,15 @@
   const { figure, student }: { figure: Figure; student: string } = $props();
   let name = $state('');
   /** A solution without a name would not count, so the dialog stays until there is one. */
-  let isNamed = false;
+  let hasName = false;
 
   function start() {
-    isNamed = true;
-    playAs(figure, name.trim());
+    hasName = true;
+    openChallengeAs(figure, name.trim());
   }
 
   function reopenUnlessNamed(dialog: HTMLDialogElement) {
-    if (!isNamed) dialog.showModal();
+    if (!hasName) dialog.showModal();
   }
 </script>
 

@@ -18,11 +18,11 @@
   const MESSAGE_MOVE = /^(deliver|hold|drop) /;
 
   const { stops_messages } = $derived(game.board);
-  const offered = $derived(game.board.offered.filter(({ command }) => LISTED_MOVE.test(command)));
+  const listedMoves = $derived(game.board.offered.filter(({ command }) => LISTED_MOVE.test(command)));
   /** The allowed moves that a player finds only behind the three dots of a server. `n1` stands for any server. */
-  const hiddenVerbs = $derived((['freeze', 'wipe'] as const).filter((verb) => game.offers(`${verb} n1`)));
+  const verbsBehindDots = $derived((['freeze', 'wipe'] as const).filter((verb) => game.offers(`${verb} n1`)));
 
-  const subjects = $derived([...new Set(offered.map(({ subject }) => subject))]);
+  const subjects = $derived([...new Set(listedMoves.map(({ subject }) => subject))]);
   const rows = $derived(subjects.map(rowOf));
   const messageRows = $derived(rows.filter(({ isMessage }) => isMessage));
   const otherRows = $derived(rows.filter(({ isMessage }) => !isMessage));
@@ -35,7 +35,7 @@
 
   // Whenever the possible moves change, this keeps the keyboard focus in the list, and new messages in view.
   $effect(() => {
-    if (offered.length === 0) return;
+    if (listedMoves.length === 0) return;
 
     // A message's row disappears with the message, and takes the focus along. The focus then moves to the first
     // message, or else to the last button, which is Wait.
@@ -52,7 +52,7 @@
   });
 
   function rowOf(subject: string): Row {
-    const moves = offered.filter((move) => move.subject === subject);
+    const moves = listedMoves.filter((move) => move.subject === subject);
     return { subject, moves, isMessage: MESSAGE_MOVE.test(moves[0]!.command) };
   }
 </script>
@@ -86,7 +86,7 @@
 
 <div class="moves" role="group" aria-label="Moves" bind:this={list}>
   <small>
-    Make your moves in the picture.{#each hiddenVerbs as verb (verb)}{' '}The dots of a server have {ACTS[verb]
+    Make your moves in the picture.{#each verbsBehindDots as verb (verb)}{' '}The dots of a server have {ACTS[verb]
         .label}.{/each}
   </small>
   {#each otherRows as row (row.subject)}{@render buttons(row)}{/each}

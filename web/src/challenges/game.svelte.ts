@@ -27,15 +27,13 @@ export interface Listener {
 
 export class Game {
   board: Board;
-  /** How many hints the player has asked for. */
-  hints: number;
+  hintsShown: number;
   isAttacking = $state(false);
-  /** How many calls have yet to be answered. */
-  pending = $state(0);
+  unansweredCalls = $state(0);
 
   constructor(
     /** The challenge, and the moves with which it was opened. */
-    private readonly opened: Submitted,
+    private readonly initialSolution: Submitted,
     board: Board,
     readonly core: Core,
     private readonly source: Simulated,
@@ -43,13 +41,13 @@ export class Game {
     private readonly listener: Listener,
   ) {
     this.board = $state.raw(board);
-    this.hints = $state(Math.max(opened.hints, hintsRead(opened)));
+    this.hintsShown = $state(Math.max(initialSolution.hints, hintsRead(initialSolution)));
   }
 
   /** The moves so far. During a replay against the correct core, the solution that is being replayed. */
   get solution(): Submitted {
-    if (this.core === 'correct') return this.opened;
-    return { ...this.opened, hints: this.hints, moves: this.board.made.map(({ command }) => command) };
+    if (this.core === 'correct') return this.initialSolution;
+    return { ...this.initialSolution, hints: this.hintsShown, moves: this.board.made.map(({ command }) => command) };
   }
 
   offers(move: string): boolean {
@@ -64,18 +62,18 @@ export class Game {
     }
 
     this.isAttacking = false;
-    void this.show(this.source.call('make', command));
+    void this.awaitAndPlay(this.source.call('make', command));
   }
 
   askForHint(): void {
-    this.hints = Math.min(this.hints + 1, this.board.hints.length);
+    this.hintsShown = Math.min(this.hintsShown + 1, this.board.hints.length);
     rememberHints(this.solution);
     this.listener.changed(this);
   }
 
   undo(moves: number): void {
     this.isAttacking = false;
-    void this.show(this.source.call('undo', moves));
+    void this.awaitAndPlay(this.source.call('undo', moves));
   }
 
   /** Attacks the settings until there is a verdict. A move or an undo ends the loop, by clearing `isAttacking`. */
@@ -84,8 +82,8 @@ export class Game {
 
     this.isAttacking = true;
     while (this.isAttacking) {
-      const hasWorked = await this.show(this.source.call('attackSettings'));
-      if (!hasWorked || this.board.status !== 'open') this.isAttacking = false;
+      const hasSucceeded = await this.awaitAndPlay(this.source.call('attackSettings'));
+      if (!hasSucceeded || this.board.status !== 'open') this.isAttacking = false;
     }
   }
 
@@ -97,8 +95,8 @@ export class Game {
   }
 
   /** Waits for the board that a call returns, and plays what has happened. Returns whether the call has succeeded. */
-  private async show(call: Promise<Board>): Promise<boolean> {
-    this.pending += 1;
+  private async awaitAndPlay(call: Promise<Board>): Promise<boolean> {
+    this.unansweredCalls += 1;
     try {
       this.board = await call;
       const attacksGoOn = this.isAttacking && this.board.status === 'open';
@@ -114,7 +112,7 @@ export class Game {
       else this.run.refuse(messageOf(error));
       return false;
     } finally {
-      this.pending -= 1;
+      this.unansweredCalls -= 1;
     }
   }
 }

@@ -1,6 +1,6 @@
 /** Tests the list of links and the table of grades. */
 import { expect, test } from 'vitest';
-import { isNamed, submissions, tabulate, toCsv, type Row } from './grade-table';
+import { containsName, submissions, tabulate, toCsv, type Row } from './grade-table';
 
 test('links are found in lines from mails and spreadsheets', () => {
   const text =
@@ -59,7 +59,11 @@ test('each student has one line, with the best link for each challenge', () => {
 });
 
 test('a line must have all words of the name in its link', () => {
-  expect(['Lee, Ann (4711)', 'Anna Lee', 'Ann'].map((line) => isNamed(line, 'ann lee'))).toEqual([true, false, false]);
+  expect(['Lee, Ann (4711)', 'Anna Lee', 'Ann'].map((line) => containsName(line, 'ann lee'))).toEqual([
+    true,
+    false,
+    false,
+  ]);
 });
 
 test('a name can neither break the table nor become a formula', () => {

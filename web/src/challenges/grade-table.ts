@@ -36,14 +36,14 @@ const LINK = /(?:\b(?:https?|file):[^\s#]*)?(#[a-z]+[=/][^\s,;"'<>()]*)/g;
 const REDIRECT =
   /(?:\b(?:https?|file):[^\s<>]*?)?(?:(?:#|%23)solution%3D|(?:%23|\*)solution=)([\w.-]*?)(?:__;|&|(?![\w.-]))[^\s<>"]*/gi;
 /** Mail programs wrap lines at no fewer characters than this. */
-const WIDTH_MIN = 60;
+const WRAP_WIDTH_MIN = 60;
 /** A line that could be the continuation of a wrapped link. */
 const LINK_PIECE = /^[\w.-]+>?$/;
 const NAME_MAX = 100;
 
 /** Returns a submission for each link, and for each other line that is not empty. */
 export function submissions(text: string): Submission[] {
-  return unwrap(text.split(/\r?\n/)).flatMap((pasted, index) => {
+  return joinWrappedLinks(text.split(/\r?\n/)).flatMap((pasted, index) => {
     // Turn links that a mail service has changed back into the form that `LINK` finds.
     const line = pasted.replace(REDIRECT, '#solution=$1');
     const name = nameIn(line);
@@ -65,7 +65,7 @@ function fragmentsIn(line: string): string[] {
 }
 
 /** Joins the pieces of links that were wrapped. Their lines become empty, so that all others keep their numbers. */
-function unwrap(lines: string[]): string[] {
+function joinWrappedLinks(lines: string[]): string[] {
   const joined = [...lines];
   // The line to which further pieces are appended.
   let start = 0;
@@ -76,9 +76,9 @@ function unwrap(lines: string[]): string[] {
 
     // A wrapped link fills each of its lines but the last, so a piece must follow a long line. The first piece must
     // instead be long itself: a short word right after a link is more likely the name of a student who has sent none.
-    const isSecondLine = index === start + 1;
-    const mustBeLong = isSecondLine ? line : previous;
-    if (mustBeLong.length >= WIDTH_MIN && LINK_PIECE.test(line)) {
+    const isFirstPiece = index === start + 1;
+    const looksWrapped = (isFirstPiece ? line : previous).length >= WRAP_WIDTH_MIN;
+    if (looksWrapped && LINK_PIECE.test(line)) {
       joined[start] += line;
       joined[index] = '';
     } else {
@@ -95,7 +95,7 @@ function wordsOf(name: string): string[] {
 }
 
 /** Whether `line` contains every word of the name `student`. It may have more words, and in any order. */
-export function isNamed(line: string, student: string): boolean {
+export function containsName(line: string, student: string): boolean {
   return wordsOf(student).every((word) => wordsOf(line).includes(word));
 }
 
@@ -104,10 +104,10 @@ export function tabulate(rows: Row[]): Table {
   const challenges = [...new Set(rows.map(({ challenge }) => challenge).filter(Boolean))];
 
   const students = [...new Set(rows.map(studentOf))].map((student) => {
-    const own = rows.filter((row) => studentOf(row) === student);
-    const bestFirst = own.toSorted((a, b) => rankOf(a) - rankOf(b));
+    const rowsOfStudent = rows.filter((row) => studentOf(row) === student);
+    const bestFirst = rowsOfStudent.toSorted((a, b) => rankOf(a) - rankOf(b));
     const cells = challenges.map((title) => bestFirst.find((row) => row.challenge === title));
-    return { name: nameOf(own[0]!), cells };
+    return { name: nameOf(rowsOfStudent[0]!), cells };
   });
   return { challenges, students };
 }

@@ -10,28 +10,31 @@ import { Simulated } from '../source/simulated';
 import { Crashed } from '../source/source';
 import { parseAddress } from '../state/address';
 import { messageOf } from '../state/format';
-import { isNamed, type Row, type Submission } from './grade-table';
-import { titleOf, unpackSolution, unplayed, type Submitted } from './solution';
+import { containsName, type Row, type Submission } from './grade-table';
+import { titleOf, unpackSolution, emptySolution, type Submitted } from './solution';
+
+/** The most characters of a title that an error message repeats. */
+const QUOTED_TITLE_MAX = 60;
 
 export class Grading {
   private worker = new Simulated();
   /** The grades so far, by link. The same link may be listed many times, and grading it can take seconds. */
-  private readonly known = new Map<string, Grade>();
-  /** The texts of the challenges that the teacher has written. */
-  private readonly own: string[];
+  private readonly gradesByLink = new Map<string, Grade>();
+  private readonly teacherChallenges: string[];
 
-  /** `own` has the teacher's texts of challenges, one after the other. Each begins with its title. */
+  /** `teacherText` has the teacher's own challenges, one after the other. Each begins with its title. */
   constructor(
-    own: string,
-    private readonly builtIn: string[],
+    teacherText: string,
+    private readonly builtInChallenges: string[],
     private readonly needsVariants: boolean,
   ) {
-    this.own = splitChallenges(own);
+    this.teacherChallenges = splitChallenges(teacherText);
   }
 
   /** Fails if one of the teacher's texts has a mistake. */
   async checkTexts(): Promise<void> {
-    for (const source of this.own) await this.worker.call('challenge', unplayed(source), 'as_written');
+    for (const source of this.teacherChallenges)
+      await this.worker.call('challenge', emptySolution(source), 'as_written');
   }
 
   /** Never throws: a link that cannot be graded is rejected, with the reason. */
@@ -39,13 +42,14 @@ export class Grading {
     const row = { ...submission, challenge: '', hints: 0 };
     try {
       const solution = await solutionIn(submission.fragment);
-      const source = this.sourceFor(solution);
+      const source = this.trustedScriptFor(solution);
       row.challenge = titleOf(source);
       row.hints = solution.hints;
       this.checkStudent(solution, submission);
 
-      const grade = this.known.get(row.fragment) ?? (await this.worker.call('grade', source, solution));
-      this.known.set(row.fragment, grade);
+      let grade = this.gradesByLink.get(row.fragment);
+      grade ??= await this.worker.call('grade', source, solution);
+      this.gradesByLink.set(row.fragment, grade);
       // The student's line in the list may have more words than the name in the link. Prefer the name in the link.
       return { ...row, ...grade, name: solution.student || submission.name };
     } catch (error) {
@@ -61,19 +65,19 @@ export class Grading {
 
   /** Throws if a link was made for another student, or for nobody although variants are required. */
   private checkStudent({ student }: Submitted, { name }: Submission): void {
-    if (student && name && !isNamed(name, student)) throw new Error(`the link was made for “${student}”`);
+    if (student && name && !containsName(name, student)) throw new Error(`the link was made for “${student}”`);
     if (!student && this.needsVariants) throw new Error('the link is not for a student’s own variant');
   }
 
   /** The teacher's copy of the challenge that a link names. The text in the link is not trusted. */
-  private sourceFor({ source }: Submitted): string {
+  private trustedScriptFor({ source }: Submitted): string {
     const title = titleOf(source);
-    const found = [...this.own, ...this.builtIn].find((text) => titleOf(text) === title);
+    const found = [...this.teacherChallenges, ...this.builtInChallenges].find((text) => titleOf(text) === title);
     if (found) return found;
 
     // A teacher with one challenge may have changed its title.
-    if (found === undefined && this.own.length === 1) return this.own[0]!;
-    throw new Error(`no challenge is called “${title.slice(0, 60)}”; paste your text of it above`);
+    if (this.teacherChallenges.length === 1) return this.teacherChallenges[0]!;
+    throw new Error(`no challenge is called “${title.slice(0, QUOTED_TITLE_MAX)}”; paste your text of it above`);
   }
 }
 

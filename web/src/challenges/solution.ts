@@ -21,24 +21,24 @@ export function isChallenge(source: string): boolean {
 }
 
 /** A challenge as players get it: without its solution and its comments. */
-export function forPlayers(source: string): string {
+export function withoutSpoilers(source: string): string {
   const lines = source.split('\n').filter((line) => !/^\s*(solution\b|#)/.test(line));
   return lines.join('\n');
 }
 
 /** The link that gives each student their own variant of a challenge. */
 export async function homeworkUrl(source: string): Promise<string> {
-  return urlOf('homework', `#challenge=${await pack(forPlayers(source))}`);
+  return urlOf('homework', `#challenge=${await pack(withoutSpoilers(source))}`);
 }
 
 /** A solution that has no moves yet. */
-export function unplayed(source: string, student = ''): Submitted {
+export function emptySolution(source: string, student = ''): Submitted {
   return { build: '', source, student, moves: [], hints: 0 };
 }
 
 /** The `#...` part of a solution's link. The build comes first, so that any release can tell which one it needs. */
 export async function packSolution({ build, source, ...rest }: Submitted): Promise<string> {
-  const json = JSON.stringify({ source: forPlayers(source), ...rest });
+  const json = JSON.stringify({ source: withoutSpoilers(source), ...rest });
   return `#solution=${build}.${await pack(json)}`;
 }
 
@@ -47,14 +47,15 @@ export async function unpackSolution({ build, packed }: { build: string; packed:
   try {
     const { source, moves, student = '', hints } = JSON.parse(text);
     const hasTexts = Array.isArray(moves) && [source, student, ...moves].every((field) => typeof field === 'string');
-    if (hasTexts && student.length <= STUDENT_MAX) return { build, source, student, moves, hints: validHints(hints) };
+    if (hasTexts && student.length <= STUDENT_MAX)
+      return { build, source, student, moves, hints: clampHintCount(hints) };
   } catch {
     // Invalid JSON gets the same message as invalid fields.
   }
   throw new Error('the link is damaged: it does not contain a solution');
 }
 
-function validHints(hints: number): number {
+function clampHintCount(hints: number): number {
   if (!Number.isInteger(hints)) return 0;
   return Math.min(Math.max(hints, 0), HINTS_MAX);
 }
@@ -70,6 +71,7 @@ export function hintsRead(solution: Submitted): number {
   try {
     return Number(localStorage.getItem(hintsKey(solution))) || 0;
   } catch {
+    // The browser may forbid storage.
     return 0;
   }
 }

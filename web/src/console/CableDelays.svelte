@@ -7,24 +7,24 @@
 
   const { cluster, name }: { cluster: Cluster; name: string } = $props();
   const attempt = new Attempt();
-  const DELAYS = [0, 50, 200, 1_000];
+  const DELAYS_MS = [0, 50, 200, 1_000];
 
-  async function delay(other: string, delay_ms: number) {
+  async function setDelay(other: string, delay_ms: number) {
     const between = [name, other];
-    await cluster.play({ link: { between, ...faultOf(cluster, between), delay_ms } });
+    await cluster.tellGateway({ link: { between, ...faultOf(cluster, between), delay_ms } });
     cluster.mark(`${between.join('–')} +${delay_ms} ms`);
   }
 </script>
 
-{#if cluster.playground}
-  {#each Object.keys(cluster.playground.nodes).filter((node) => node !== name) as other (other)}
+{#if cluster.gateway}
+  {#each Object.keys(cluster.gateway.nodes).filter((node) => node !== name) as other (other)}
     {@const { delay_ms } = faultOf(cluster, [name, other])}
     <label class="row">
       <span class="grow">Cable to {other}</span>
       <select
         value={delay_ms}
-        onchange={({ currentTarget }) => attempt.run(() => delay(other, Number(currentTarget.value)))}>
-        {#each new Set([...DELAYS, delay_ms]) as value (value)}
+        onchange={({ currentTarget }) => attempt.run(() => setDelay(other, Number(currentTarget.value)))}>
+        {#each new Set([...DELAYS_MS, delay_ms]) as value (value)}
           <option {value}>{value ? `+${value} ms round trip` : 'no delay'}</option>
         {/each}
       </select>

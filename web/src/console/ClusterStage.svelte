@@ -26,14 +26,15 @@
   }
   const { cluster, shown, keyspace, hand, notice, children }: Props = $props();
   // `isLive`: the user looks at the present, not at the past or a file. `isOld`: the node has stopped reporting.
-  // `playground` is set only if `kv play` runs the cluster, so that the page can stop and start its nodes.
-  const { isLive, isOld, playground } = $derived(cluster);
+  // `gateway` is set only if `kv play` runs the cluster, so that the page can stop and start its nodes.
+  const { isLive, isOld, gateway } = $derived(cluster);
   const { headline, findings } = $derived(shown.diagnosis);
 
+  const isHeadlineAFinding = $derived(findings.some(({ summary }) => headline.startsWith(summary)));
   /** Whether the picture should be of the present, but no report has come lately. */
   const isOutdated = $derived(isOld && isLive);
   /** The name of the first node that is stopped in the playground, if any. */
-  const stopped = $derived(shown.topology.members.find(({ name }) => playground?.nodes[name] === 'stopped')?.name);
+  const stoppedNode = $derived(shown.topology.members.find(({ name }) => gateway?.nodes[name] === 'stopped')?.name);
 </script>
 
 <div role="status">
@@ -42,7 +43,7 @@
       <b>This is the cluster as it was at {timeOf(shown.at_ms)}.</b>
       {#if isOld}
         {cluster.failure || 'The node does not answer.'}
-        {playground ? '' : 'Any other member has a console, too.'}
+        {gateway ? '' : 'Any other member has a console, too.'}
       {/if}
       {#if !isLive && cluster.missing.length > 0}Records of {cluster.missing.join(', ')} are missing.{/if}
     </p>
@@ -60,16 +61,16 @@
     <span class="headline" role="heading" aria-level="2">
       {isOutdated ? 'The present state is unknown.' : headline}
     </span>
-    {#if isLive && playground?.load.per_second}
-      <Outcome recent={playground.measured} keyspace={playground.load.keyspace} hasLoad={false} />
+    {#if isLive && gateway?.load.per_second}
+      <Outcome recent={gateway.measured} keyspace={gateway.load.keyspace} hasLoad={false} />
     {/if}
-    {#if isLive && stopped}
-      <span class="good">Click {stopped} to start it again.</span>
-    {:else if isLive && playground && cluster.acts.length === 0}
+    {#if isLive && stoppedNode}
+      <span class="good">Click {stoppedNode} to start it again.</span>
+    {:else if isLive && gateway && cluster.acts.length === 0}
       <span class="good">These are real processes. Click one to kill it, or drag Requests to send load.</span>
     {/if}
   </p>
-  {#if !isOutdated}<Findings {findings} isHeaded={findings.some(({ summary }) => headline.startsWith(summary))} />{/if}
+  {#if !isOutdated}<Findings {findings} omitsFirstSummary={isHeadlineAFinding} />{/if}
 </div>
 {@render children()}
 

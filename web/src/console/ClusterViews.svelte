@@ -30,16 +30,17 @@
   const views = $derived<ViewName[]>(
     cluster.isLive ? ['Ring', 'Members', 'Keys', 'Events'] : ['Ring', 'Members', 'Events'],
   );
-  /** The view until the user chooses one. `cluster.playground` is set if `kv play` runs the nodes. */
-  const usual = $derived(cluster.playground && !cluster.file ? 'Ring' : 'Members');
-  const view = $derived(chosen && views.includes(chosen) ? chosen : usual);
+  /** The view until the user chooses one. `cluster.gateway` is set if `kv play` runs the nodes. */
+  const defaultView = $derived(cluster.gateway && !cluster.file ? 'Ring' : 'Members');
+  const view = $derived(chosen && views.includes(chosen) ? chosen : defaultView);
 
-  /** The last request, if the ring has a place for its key. `part` is the number of the key's partition or shard. */
-  const followed = $derived.by(() => {
-    const { request, isLive } = cluster;
-    return isLive && request?.keyspace === keyspace && request.part !== undefined ? request : undefined;
+  /** The last answer, if the ring has a place for its key. `part` is the number of the key's partition or shard. */
+  const answerOnRing = $derived.by(() => {
+    const { lastAnswer, isLive } = cluster;
+    const isOnThisRing = lastAnswer?.keyspace === keyspace && lastAnswer.part !== undefined;
+    return isLive && isOnThisRing ? lastAnswer : undefined;
   });
-  const ring = $derived(ringOf(shown, keyspace, followed?.part));
+  const ring = $derived(ringOf(shown, keyspace, answerOnRing?.part));
 </script>
 
 <ViewTabs {views} chosen={view} choose={(name) => (chosen = name)}>
@@ -50,10 +51,10 @@
       <Ring
         {ring}
         names={shown.topology.members.map(({ name }) => name)}
-        key={followed ? preview(followed.key) : ''}
+        key={answerOnRing ? preview(answerOnRing.key) : ''}
         {keyspace}
         down={shown.diagnosis.members.map(({ presence }) => presence === 'silent')}
-        isWhole />
+        isWholeCluster />
     </section>
   {:else if view === 'Members'}
     <Members moment={shown} select={inspect} {add} />

@@ -3,7 +3,7 @@
   // simulator's playground, with one tab for each keyspace. Each snippet below is one part of that screen.
   //
   // `cluster` polls a node for reports. `latest` is the newest report, and `shown` is the moment on the screen, which
-  // may lie in the past or come from a saved `file`. `playground` is set if `kv play` has started the nodes for
+  // may lie in the past or come from a saved `file`. `gateway` is set if `kv play` has started the nodes for
   // experiments. The user can then also cause faults and start nodes.
   import type { Inspected } from 'kv-wasm';
   import { untrack } from 'svelte';
@@ -29,8 +29,8 @@
   import { Shell } from './shell.svelte';
 
   const cluster = new Cluster();
-  void cluster.follow();
-  const { isLive, playground, file } = $derived(cluster);
+  void cluster.pollForever();
+  const { isLive, gateway, file } = $derived(cluster);
   // Only the parts of the screen use these two, and the parts are drawn only once there is a report.
   const shown = $derived(cluster.shown!);
   const latest = $derived(cluster.latest!);
@@ -51,24 +51,27 @@
   /** Carries out the clicks on servers and cables, which are the nodes and links in the picture of the cluster. */
   const hand = handOf(cluster, attempt, inspect);
 
-  // The next user must see neither the output nor the proposed settings of the previous one. Reading `cluster.user`
-  // makes a new shell whenever the user changes.
+  // The next user must see neither the output nor the proposed settings of the previous one. Reading the token makes a
+  // new shell whenever the user changes.
   const shell = $derived.by(() => {
-    void cluster.user;
+    void cluster.userToken;
     return new Shell(cluster, settings);
   });
   $effect(() => {
     // Reading these two makes the effect run again whenever one of them changes.
-    void [cluster.user, isLive];
+    void [cluster.userToken, isLive];
     untrack(() => settings.cancel());
   });
 
   /** The address of the site with the book and the simulator, if one belongs to this console. */
-  const page = $derived.by(() => {
-    if (playground) return `http://${location.hostname}:${playground.page_port}/`;
+  const siteAddress = $derived.by(() => {
+    if (gateway) return `http://${location.hostname}:${gateway.page_port}/`;
     // If no node has served the console, it is a folder of that site.
-    return cluster.source === 'none' ? new URL('..', location.href).href : undefined;
+    return cluster.servedBy === 'none' ? new URL('..', location.href).href : undefined;
   });
+
+  /** Empty if the user has not asked for a key yet, or if that key is not text. */
+  const lastKeyAsText = $derived((cluster.lastAnswer && textOf(cluster.lastAnswer.key)) ?? '');
 
   /** The line below the stage. A proposal shows its error in its own panel. */
   const notice = $derived.by(() => {
@@ -84,15 +87,17 @@
   }
 
   /** Switches to a tab. Any generated clients move to its keyspace. */
-  function choose(chosen: Tab) {
+  function switchTab(chosen: Tab) {
     tab = chosen;
     // `hasTurned` tells `SourceSwitch` that Back would now return to the simulation of another tab.
     history.replaceState({ hasTurned: true }, '', tabAddress(tab));
 
-    const load = playground?.load;
-    if (!isLive || !load?.per_second || load.keyspace === keyspace) return;
+    const load = gateway?.load;
+    const loadsOtherKeyspace = load?.per_second && load.keyspace !== keyspace;
+    if (!isLive || !loadsOtherKeyspace) return;
+
     void attempt.run(async () => {
-      await cluster.play({ load: { ...load, keyspace } });
+      await cluster.tellGateway({ load: { ...load, keyspace } });
       cluster.mark(`Load on ${keyspace}`);
     });
   }
@@ -119,8 +124,8 @@
 </script>
 
 {#snippet header()}
-  <Header root={page} current={playground ? 'Playground' : 'Console'}>
-    {#if playground && page}<SourceSwitch source="real" other={page} {tab} />{/if}
+  <Header root={siteAddress} current={gateway ? 'Playground' : 'Console'}>
+    {#if gateway && siteAddress}<SourceSwitch source="real" other={siteAddress} {tab} />{/if}
     <span class="source">
       {#if file}
         Saved report, seen through {latest.seen_by}
@@ -129,19 +134,21 @@
         {#if cluster.ageS >= 2 || cluster.isOld}<span class:bad={cluster.isOld}>{cluster.ageS} s ago</span>{/if}
       {/if}
     </span>
-    {#if cluster.latest && cluster.user}<button class="link" onclick={() => cluster.connect(null)}>Log out</button>{/if}
+    {#if cluster.latest && cluster.userToken}<button class="link" onclick={() => cluster.connect(null)}>
+        Log out
+      </button>{/if}
   </Header>
 {/snippet}
 
 {#snippet toolbar()}
-  {@const add = playground ? startNode : planAddition}
+  {@const add = gateway ? startNode : planAddition}
   <Toolbar
     current={tab}
-    {choose}
+    choose={switchTab}
     members={shown.topology.members.filter(({ leaving }) => !leaving).map(({ name }) => name)}
     add={isLive && !isAdding ? add : undefined}
     remove={isLive ? planRemoval : undefined} />
-  <ReportButtons {cluster} {page} />
+  <ReportButtons {cluster} page={siteAddress} />
 {/snippet}
 
 {#snippet stage()}
@@ -160,7 +167,7 @@
   {#if change}<MemberChange {change} {cluster} {latest} close={() => (change = null)} />{/if}
 {/snippet}
 
-{#snippet charts()}<LastHour {cluster} {keyspace} {latest} {shown} />{/snippet}
+{#snippet charts()}<LastHour {cluster} {keyspace} latestMs={latest.at_ms} {shown} />{/snippet}
 
 {#snippet sliders()}
   <SettingsColumn
@@ -169,7 +176,7 @@
     {keyspace}
     {settings}
     show={(wanted) => {
-      if (wanted === 'ring' && playground) view = 'Ring';
+      if (wanted === 'ring' && gateway) view = 'Ring';
     }} />
 {/snippet}
 
@@ -189,14 +196,14 @@
       printed={shell.printed}
       isWaiting={shell.running > 0}
       {keyspace}
-      key={(cluster.request && textOf(cluster.request.key)) ?? ''}
+      key={lastKeyAsText}
       prefix="t"
       run={runCommand} />
   {/key}
 {/snippet}
 
 {#snippet waiting()}
-  <LoginOrHelp {cluster}><ReportButtons {cluster} {page} /></LoginOrHelp>
+  <LoginOrHelp {cluster}><ReportButtons {cluster} page={siteAddress} /></LoginOrHelp>
 {/snippet}
 
 <div class="app console" class:editing={view === 'Keys'}>

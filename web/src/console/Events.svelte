@@ -5,6 +5,9 @@
   import type { Moment } from './recording';
 
   const { moments, until }: { moments: Moment[]; until: number } = $props();
+  /** A line about more members than this gives only their number. */
+  const NAMES_MAX = 4;
+
   let onlyWarnings = $state(false);
   let withRequests = $state(false);
   const past = $derived(moments.filter(({ at_ms }) => at_ms <= until));
@@ -15,13 +18,13 @@
   <label class="row"><input type="checkbox" bind:checked={withRequests} /> Also slow and failed requests</label>
 </div>
 <ol>
-  {#each intervalsOf(past, onlyWarnings, withRequests) as { at_ms, change, events, requests }, index (index)}
+  {#each intervalsOf(past, { onlyWarnings, withRequests }) as { at_ms, change, events, requests }, index (index)}
     <li class="divided">
       <p class="hint">Before {timeOf(at_ms)}</p>
       {#if change}<p class:bad={change.warns}><strong>{change.text}</strong></p>{/if}
       {#each [...events, ...requests] as { names, text, warns, count }, index (index)}
         <p class:bad={warns}>
-          <b>{names.length > 4 ? `${names.length} members` : names.join(', ')}</b> ·
+          <b>{names.length > NAMES_MAX ? `${names.length} members` : names.join(', ')}</b> ·
           {text}{count > 1 ? ` (${count} times)` : ''}
         </p>
       {/each}

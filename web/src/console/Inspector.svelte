@@ -25,23 +25,24 @@
   const { cluster, hand, moment, selected, propose, close }: Props = $props();
   const { topology, diagnosis } = $derived(moment);
   /** The index of each selected member in the topology; -1 for a name that is no member at this moment. */
-  const places = $derived(selected.map((name) => topology.members.findIndex((member) => member.name === name)));
+  const memberIndexes = $derived(selected.map((name) => topology.members.findIndex((member) => member.name === name)));
 
   /** The faults that get a button here, because a click on the server does not cause them. */
   const FAULTS: Verb[] = ['freeze', 'split'];
 
-  function cause(verb: Verb, name: string) {
+  function causeFault(verb: Verb, name: string) {
     hand.make(verb, name);
     close();
   }
 
   /** The rows of a member's table, each with its label and its value. */
-  function factsOf(place: number) {
-    const { name, address, zone, weight, release } = topology.members[place]!;
-    const { safe_to_stop, needed_by, leads } = diagnosis.members[place]!;
+  function detailRowsOf(memberIndex: number) {
+    const { name, address, zone, weight, release } = topology.members[memberIndex]!;
+    const { safe_to_stop, needed_by, leads } = diagnosis.members[memberIndex]!;
     const vitals = moment.members.find((member) => member.name === name)?.vitals;
     // Each of `parts` lists the members that hold one partition or shard. The result reads like "16 of 64".
-    const share = (parts: number[][]) => `${parts.filter((part) => part.includes(place)).length} of ${parts.length}`;
+    const share = (parts: number[][]) =>
+      `${parts.filter((part) => part.includes(memberIndex)).length} of ${parts.length}`;
 
     return Object.entries({
       'Safe to stop': safe_to_stop ? 'yes' : `no; it is needed by ${needed_by}`,
@@ -58,7 +59,7 @@
   }
 </script>
 
-{#if !places.includes(-1)}
+{#if !memberIndexes.includes(-1)}
   {@const name = selected[0]!}
   <!-- svelte-ignore a11y_no_noninteractive_element_interactions (Escape closes it) -->
   <section
@@ -75,7 +76,7 @@
       <div class="buttons">
         {#if selected.length === 1}
           {#each FAULTS.filter((verb) => hand.can(verb, name)) as verb (verb)}
-            <button class="plain-button" onclick={() => cause(verb, name)}>{ACTS[verb].label}</button>
+            <button class="plain-button" onclick={() => causeFault(verb, name)}>{ACTS[verb].label}</button>
           {/each}
           <button class="plain-button" onclick={() => propose({ kind: 'replace', name })}>Replace…</button>
           <button class="plain-button" onclick={() => propose({ kind: 'remove', name })}>Remove…</button>
@@ -83,11 +84,11 @@
       </div>
       <CableDelays {cluster} {name} />
     {/if}
-    <Findings findings={diagnosis.findings} about={places} />
+    <Findings findings={diagnosis.findings} about={memberIndexes} />
     {#if selected.length === 1}
       <table>
         <tbody>
-          {#each factsOf(places[0]!) as [label, value] (label)}
+          {#each detailRowsOf(memberIndexes[0]!) as [label, value] (label)}
             <tr><th class="hint" scope="row">{label}</th><td>{value}</td></tr>
           {/each}
         </tbody>

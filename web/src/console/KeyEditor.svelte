@@ -1,9 +1,9 @@
 <script lang="ts">
   // The editor of one key. It reads the key when it opens, and remembers that version. Put and Delete send the version
-  // along as their condition, and `RULES` says what each keyspace makes of it. Below the buttons are the answer to the
-  // last request, and the `kv` command that does the same.
+  // along as their condition, and `WRITE_RULES` says what each keyspace makes of it. Below the buttons are the answer
+  // to the last request, and the `kv` command that does the same.
   import { untrack } from 'svelte';
-  import { accepted, jsonOrEmpty } from './api';
+  import { ensureOk, jsonOrEmpty } from './api';
   import { Attempt } from './attempt.svelte';
   import type { Cluster } from './cluster.svelte';
   import Command from './Command.svelte';
@@ -11,7 +11,7 @@
   import {
     request,
     versionOf,
-    versionRead,
+    versionFromRead,
     type Answer,
     type Bytes,
     type Keyspace,
@@ -39,7 +39,7 @@
   /** The longest value that is spelled out in the command, in bytes. */
   const COMMAND_VALUE_MAX = 200;
   const PRECONDITION_FAILED = 412;
-  const RULES = {
+  const WRITE_RULES = {
     eventual: 'Put replaces only what you have read. A concurrent write stays, as a sibling.',
     causal: 'Put follows what you have read. Of two concurrent writes, the later one wins.',
     strong: 'Put succeeds only if the key is still as you have read it.',
@@ -63,23 +63,23 @@
 
   // The key is read once, when the editor opens. Without `untrack`, a change of `node` would read it again.
   $effect(() => {
-    untrack(() => void attempt.run(get));
+    untrack(() => void attempt.run(readKey));
   });
 
-  async function get() {
-    const response = await ask('GET');
-    version = await versionRead(keyspace, response);
+  async function readKey() {
+    const response = await sendAndShow('GET');
+    version = await versionFromRead(keyspace, response);
     showFirstValue(version);
   }
 
-  async function put() {
+  async function writeKey() {
     const value = draftBytes();
-    const response = await ask('PUT', version!.condition, value);
+    const response = await sendAndShow('PUT', version!.condition, value);
     version = await versionAfterWrite(response, [value]);
   }
 
   async function deleteKey() {
-    const response = await ask('DELETE', version!.condition);
+    const response = await sendAndShow('DELETE', version!.condition);
     version = await versionAfterWrite(response, []);
     showFirstValue(version);
 
@@ -94,7 +94,7 @@
   }
 
   /** Sends a request for the key, and shows its command and its answer. */
-  async function ask(method: Method, condition: Version['condition'] = {}, value?: Bytes): Promise<Response> {
+  async function sendAndShow(method: Method, condition: Version['condition'] = {}, value?: Bytes): Promise<Response> {
     command = commandFor(method, condition, value);
     answer = null;
     isConfirmingDelete = false;
@@ -127,7 +127,7 @@
         'somebody has changed the key since you read it; nothing was changed. Copy your text, and get the key again',
       );
     }
-    await accepted(response);
+    await ensureOk(response);
     const { siblings = 0 } = await jsonOrEmpty(response);
     changed();
 
@@ -135,7 +135,7 @@
     // stored, only a read can tell what they are.
     if (siblings > written.length) {
       const reread = await request({ method: 'GET', keyspace, key, node });
-      return versionRead(keyspace, reread);
+      return versionFromRead(keyspace, reread);
     }
     return versionOf(keyspace, response, written);
   }
@@ -197,12 +197,12 @@
   bind:value={draft}></textarea>
 
 <div class="row">
-  <button class="main" disabled={!version || attempt.isBusy} onclick={() => attempt.run(put)}> Put </button>
-  <button class="plain-button" disabled={attempt.isBusy} onclick={() => attempt.run(get)}>Get</button>
-  {#if cluster.playground}
+  <button class="main" disabled={!version || attempt.isBusy} onclick={() => attempt.run(writeKey)}> Put </button>
+  <button class="plain-button" disabled={attempt.isBusy} onclick={() => attempt.run(readKey)}>Get</button>
+  {#if cluster.gateway}
     <select aria-label="Node to ask" bind:value={node}>
       <option value="">any node</option>
-      {#each Object.keys(cluster.playground.nodes) as name (name)}<option value={name}>at {name}</option>{/each}
+      {#each Object.keys(cluster.gateway.nodes) as name (name)}<option value={name}>at {name}</option>{/each}
     </select>
   {/if}
   <span class="grow"></span>
@@ -218,10 +218,10 @@
 
 <AttemptError {attempt} />
 {#if answer}
-  <h2 class="divided" class:bad={answer.failed}>{answer.node} answered “{answer.told}”</h2>
+  <h2 class="divided" class:bad={answer.failed}>{answer.node} answered “{answer.outcome}”</h2>
 {/if}
 <p class="hint">
-  {!version && listedValues[0] ? 'This value is from the list, and may be old.' : RULES[keyspace]}
+  {!version && listedValues[0] ? 'This value is from the list, and may be old.' : WRITE_RULES[keyspace]}
   {#if version?.expires}<b class="bad">This key expires, but your value will not.</b>{/if}
 </p>
 <Command words={command} />

@@ -39,22 +39,24 @@
 
   /** Lists the first page of keys, or the page that follows `earlier`. With `isStale`, no quorum is needed. */
   function search({ isStale = false, earlier = null }: { isStale?: boolean; earlier?: Found | null } = {}) {
-    // `isLatest()` is false once a newer search has begun. The result of this one is then ignored.
-    void attempt.run(async (isLatest) => {
-      // Even if this search fails, the keys of the previous search must go.
-      const dropPreviousKeys = () => {
-        if (isLatest()) found = earlier;
-      };
-      const listing = { prefix, cursor: earlier?.cursor ?? null, limit: PAGE_SIZE, isStale };
-      const page = await list(keyspace, listing).finally(dropPreviousKeys);
+    void attempt.run((isLatest) => loadPage({ isStale, earlier }, isLatest));
+  }
 
-      // Only `strong` lists keys in order. The list is sorted only once it is complete, because a sorted part would
-      // wrongly suggest that no keys lie between those shown.
-      const keys = [...(earlier?.keys ?? []), ...page.keys];
-      if (page.cursor === null) keys.sort((one, other) => (preview(one.key) < preview(other.key) ? -1 : 1));
+  /** `isLatest()` is false once a newer search has begun. The result of this one is then ignored. */
+  async function loadPage({ isStale, earlier }: { isStale: boolean; earlier: Found | null }, isLatest: () => boolean) {
+    // Even if this search fails, the keys of the previous search must go.
+    const dropPreviousKeys = () => {
+      if (isLatest()) found = earlier;
+    };
+    const listing = { prefix, cursor: earlier?.cursor ?? null, limit: PAGE_SIZE, isStale };
+    const page = await list(keyspace, listing).finally(dropPreviousKeys);
 
-      if (isLatest()) found = { keys, cursor: page.cursor, isStale, atMs: earlier?.atMs ?? Date.now() };
-    });
+    // Only `strong` lists keys in order. The list is sorted only once it is complete, because a sorted part would
+    // wrongly suggest that no keys lie between those shown.
+    const keys = [...(earlier?.keys ?? []), ...page.keys];
+    if (page.cursor === null) keys.sort((one, other) => (preview(one.key) < preview(other.key) ? -1 : 1));
+
+    if (isLatest()) found = { keys, cursor: page.cursor, isStale, atMs: earlier?.atMs ?? Date.now() };
   }
 
   function summaryOf({ keys, isStale, atMs }: Found): string {
@@ -69,14 +71,14 @@
   }
 
   /** Opens the editor for the typed text, which now counts as a whole key. */
-  function open(event: SubmitEvent) {
+  function openTypedKey(event: SubmitEvent) {
     event.preventDefault();
     edited = { keyspace, key: new TextEncoder().encode(prefix) };
   }
 </script>
 
 <div class="stack">
-  <form class="row" onsubmit={open}>
+  <form class="row" onsubmit={openTypedKey}>
     <input
       class="grow monospaced"
       aria-label="Prefix or key"

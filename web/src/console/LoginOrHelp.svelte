@@ -4,7 +4,7 @@
   import { findConsole } from '../state/kv-play';
   import { call } from './api';
   import { Attempt } from './attempt.svelte';
-  import type { Cluster, Playground } from './cluster.svelte';
+  import type { Cluster, GatewayState } from './cluster.svelte';
   import { ACTS, type Verb } from '../stage/acts';
   import { handOf } from './hand';
   import AttemptError from './AttemptError.svelte';
@@ -16,7 +16,7 @@
 
   // Under `kv play`, the console of the nodes has an origin of its own.
   $effect(() => {
-    if (cluster.source !== 'none') return;
+    if (cluster.servedBy !== 'none') return;
     void redirectToPlayConsole();
   });
 
@@ -26,7 +26,7 @@
   }
 
   /** The nodes of `kv play` that are not running, each with the act that brings it back. */
-  function haltedNodes({ nodes }: Playground): { name: string; verb: Verb }[] {
+  function haltedNodes({ nodes }: GatewayState): { name: string; verb: Verb }[] {
     return Object.entries(nodes)
       .filter(([, state]) => state !== 'running')
       .map(([name, state]) => ({ name, verb: state === 'paused' ? 'wake' : 'start' }));
@@ -50,12 +50,12 @@
 </script>
 
 <main class="stack">
-  {#if cluster.source === 'none'}
+  {#if cluster.servedBy === 'none'}
     <h1>See a real cluster</h1>
     <p>Every node of kv serves this console. Open the address of any node in your browser.</p>
     <p><code>kv play</code> starts three nodes on your machine, which you can kill, pause and cut off.</p>
     <p><b>Open report</b> shows a file from <code>kv report</code>. It stays in your browser.</p>
-  {:else if cluster.source === 'login'}
+  {:else if cluster.servedBy === 'login'}
     <h1>Log in</h1>
     <form class="stack" onsubmit={logIn}>
       <label class="stack">User <input autocomplete="username" bind:value={user} /></label>
@@ -72,12 +72,12 @@
     <h1>Waiting for the cluster</h1>
   {/if}
 
-  {#if cluster.failure && cluster.source !== 'none' && !attempt.error}
+  {#if cluster.failure && cluster.servedBy !== 'none' && !attempt.error}
     <p class="problem" role="alert">{cluster.failure}</p>
   {/if}
-  {#if cluster.playground && cluster.failure && cluster.source !== 'login'}
+  {#if cluster.gateway && cluster.failure && cluster.servedBy !== 'login'}
     <div class="row">
-      {#each haltedNodes(cluster.playground) as { name, verb } (name)}
+      {#each haltedNodes(cluster.gateway) as { name, verb } (name)}
         <button class="plain-button" onclick={() => revive(name, verb)}>{ACTS[verb].label} {name}</button>
       {/each}
     </div>

@@ -41,8 +41,8 @@
   }
 
   const { change, cluster, latest, close }: Props = $props();
-  /** Whether `kv play` serves the console, and can start a node. */
-  const isPlay = $derived(cluster.playground !== null);
+  /** Whether the gateway of `kv play` serves the console. Only that can start a node. */
+  const hasGateway = $derived(cluster.gateway !== null);
   // The dialog stays with the change that it was opened for, so this reads the prop only once.
   const { kind, name } = untrack(() => change);
   /** Whether a request is under way, and why the last one has failed. */
@@ -60,20 +60,20 @@
   /** Whether the member that leaves is the only one to hold some keys. */
   let hasLastCopies = $state(false);
   /** The name of the new member, once it has been added. */
-  let added = $state('');
+  let addedName = $state('');
   let plan = $state.raw<Plan | null>(null);
 
   /** A member that does not answer cannot hand over its data, and can only be removed by force. */
-  const needsForce = $derived(step === 'remove' && healthOf(name)?.presence === 'silent');
+  const needsForce = $derived(step === 'remove' && diagnosisOf(name)?.presence === 'silent');
   const lacksConfirmation = $derived(plan !== null && needsForce && typedName !== name);
   /** Whether no data moves any more, and the report lists the added member, or no longer lists the one that leaves. */
   const isComplete = $derived.by(() => {
     if (latest.topology.progress) return false;
-    return kind === 'add' ? healthOf(added) !== undefined : healthOf(name) === undefined;
+    return kind === 'add' ? diagnosisOf(addedName) !== undefined : diagnosisOf(name) === undefined;
   });
 
   /** Under `kv play`, the main button starts a node, until the user types an address. */
-  const offersOnlyStart = $derived(isPlay && step === 'add' && !address);
+  const offersOnlyStart = $derived(hasGateway && step === 'add' && !address);
   const submitLabel = $derived.by(() => {
     if (!plan) return 'Show the plan';
     return step === 'add' ? 'Add it' : `Remove ${name}`;
@@ -92,7 +92,7 @@
     });
   });
 
-  function healthOf(memberName: string) {
+  function diagnosisOf(memberName: string) {
     return latest.diagnosis.members.find((member) => member.name === memberName);
   }
 
@@ -117,25 +117,25 @@
     plan = await call<Plan>(`v1/plan?${query}`);
   }
 
-  async function carryOut() {
+  async function carryOutStep() {
     if (step === 'add') {
       const member = await call<{ name: string }>('v1/members', 'POST', { address });
-      added = member.name;
+      addedName = member.name;
     } else {
       await call(`v1/members/${encodeURIComponent(name)}?force=${needsForce}`, 'DELETE');
     }
 
-    cluster.mark(step === 'add' ? `${added} added` : `${name} leaves`);
-    await advance();
+    cluster.mark(step === 'add' ? `${addedName} added` : `${name} leaves`);
+    await goToNextStep();
   }
 
   async function startNode() {
-    added = await cluster.startNode();
-    await advance();
+    addedName = await cluster.startNode();
+    await goToNextStep();
   }
 
   /** Goes on to the next step, once the current one has been carried out. */
-  async function advance() {
+  async function goToNextStep() {
     plan = null;
     if (step === 'add' && kind === 'replace') {
       step = 'remove';
@@ -147,26 +147,28 @@
 
   function submit(event: SubmitEvent) {
     event.preventDefault();
-    void attempt.run(plan ? carryOut : showPlan);
+    void attempt.run(plan ? carryOutStep : showPlan);
   }
 </script>
 
 <Dialog title={{ add: 'Add a member', replace: `Replace ${name}`, remove: `Remove ${name}` }[kind]} {close}>
   <form class="stack" onsubmit={submit}>
-    {#if added}<p>{added} is a member now.</p>{/if}
+    {#if addedName}<p>{addedName} is a member now.</p>{/if}
     {#if step === 'add'}
-      {#if isPlay}
+      {#if hasGateway}
         <button type="button" class="main" disabled={attempt.isBusy} onclick={() => attempt.run(startNode)}>
           Start a node and add it
         </button>
       {/if}
-      <p>{isPlay ? 'Or start one yourself' : 'Start the new node'} with an empty data folder, and enter its address.</p>
+      <p>
+        {hasGateway ? 'Or start one yourself' : 'Start the new node'} with an empty data folder, and enter its address.
+      </p>
       <Command words={['node', '--listen', address || 'HOST:PORT']} />
       <div class="row" oninput={() => (plan = null)}>
         <input class="grow" aria-label="Address" placeholder="HOST:PORT" required bind:value={address} />
         <input class="grow" aria-label="Zone" placeholder="Its zone, for the plan" bind:value={zone} />
       </div>
-    {:else if step === 'remove' && name === latest.seen_by && !isPlay}
+    {:else if step === 'remove' && name === latest.seen_by && !hasGateway}
       <p>{name} serves this console. Use another member to see the end of its removal.</p>
     {/if}
 
@@ -211,7 +213,7 @@
     <p role="status">
       {#if step === 'begun' && isComplete}
         <b class="good">The change is complete.</b>
-        {name && !isPlay ? `You can switch ${name} off.` : ''}
+        {name && !hasGateway ? `You can switch ${name} off.` : ''}
       {:else if step === 'begun' || latest.topology.progress}
         In progress: {latest.topology.progress ?? 'waiting for the next report'}.
       {/if}

@@ -30,9 +30,11 @@
     if (all.length <= UNSORTED_MAX) return all;
 
     // The members with the most faults come first, and among equals those that are not safe to stop.
-    return all.sort(
-      (one, other) => other.faults.length - one.faults.length || Number(one.safe_to_stop) - Number(other.safe_to_stop),
-    );
+    return all.sort((one, other) => {
+      const byFaults = other.faults.length - one.faults.length;
+      const bySafety = Number(one.safe_to_stop) - Number(other.safe_to_stop);
+      return byFaults || bySafety;
+    });
   });
 
   function diskUsage(vitals: Vitals | undefined): string {

@@ -14,7 +14,7 @@
     const [firstName] = changes[0]!;
     return controls.sliders.find(({ name }) => name === firstName)?.help;
   });
-  const words = $derived(
+  const commandWords = $derived(
     'shards' in proposal.values
       ? ['members', 'reshard', String(proposal.values['shards'])]
       : ['settings', ...changes.flatMap(([name, value]) => [name, String(typedValue(name, value))])],
@@ -34,7 +34,7 @@
     <h2>If you apply this</h2>
     <Verdict diagnosis={proposal.forecast.diagnosis} />
   {/if}
-  <Command {words} />
+  <Command words={commandWords} />
 </section>
 
 <style>

@@ -1,7 +1,7 @@
 <script lang="ts">
   // The buttons of the console's toolbar: back to the present, reports as files, and a simulation of this cluster.
   import { pack } from '../state/link-encoding';
-  import { accepted, send } from './api';
+  import { ensureOk, send } from './api';
   import { Attempt } from './attempt.svelte';
   import type { Cluster } from './cluster.svelte';
   import Dialog from './Dialog.svelte';
@@ -17,13 +17,13 @@
   const attempt = new Attempt();
 
   /** The address of the playground that opens the model. The user can overwrite it. */
-  let site = $derived(page ?? 'http://127.0.0.1:7700/');
+  let playgroundAddress = $derived(page ?? 'http://127.0.0.1:7700/');
   /** The packed script that simulates this cluster; empty while its dialog is closed. */
-  let model = $state('');
-  let chooser: HTMLInputElement;
+  let packedModel = $state('');
+  let fileInput: HTMLInputElement;
 
-  async function save() {
-    const response = await accepted(await send('v1/cluster/recording'));
+  async function saveReport() {
+    const response = await ensureOk(await send('v1/cluster/recording'));
 
     const link = document.createElement('a');
     link.href = URL.createObjectURL(await response.blob());
@@ -33,15 +33,15 @@
     URL.revokeObjectURL(link.href);
   }
 
-  async function open() {
-    const [chosen] = chooser.files ?? [];
+  async function openReport() {
+    const [chosen] = fileInput.files ?? [];
     // Without this, choosing the same file again would fire no `change` event.
-    chooser.value = '';
+    fileInput.value = '';
     if (chosen) await cluster.open(chosen);
   }
 
   async function makeModel() {
-    model = await pack(modelOf(shown!));
+    packedModel = await pack(modelOf(shown!));
   }
 </script>
 
@@ -52,29 +52,41 @@
   {#if file}
     <button class="plain-button" onclick={() => cluster.connect()}>Close report</button>
   {:else if latest}
-    <button class="plain-button" title="kv report FILE" disabled={attempt.isBusy} onclick={() => attempt.run(save)}>
+    <button
+      class="plain-button"
+      title="kv report FILE"
+      disabled={attempt.isBusy}
+      onclick={() => attempt.run(saveReport)}>
       Save report
     </button>
   {/if}
-  <button class="plain-button" onclick={() => chooser.click()}>Open report</button>
-  <input type="file" hidden bind:this={chooser} onchange={() => attempt.run(open)} />
+  <button class="plain-button" onclick={() => fileInput.click()}>Open report</button>
+  <input type="file" hidden bind:this={fileInput} onchange={() => attempt.run(openReport)} />
   {#if shown}<button class="plain-button" onclick={() => attempt.run(makeModel)}>Simulate it…</button>{/if}
 </div>
 
 {#if attempt.error}
   <Dialog title="That did not work" close={() => (attempt.error = '')}><p role="alert">{attempt.error}</p></Dialog>
-{:else if model}
-  <Dialog title="Simulate this cluster" close={() => (model = '')}>
+{:else if packedModel}
+  <Dialog title="Simulate this cluster" close={() => (packedModel = '')}>
     <p>
       The playground simulates a cluster with the layout, the settings and the outages that you see now. Nothing there
       can reach your nodes.
     </p>
     {#if !page}
-      <label class="row">Address of the playground <input class="grow" type="url" bind:value={site} /></label>
+      <label class="row">
+        Address of the playground <input class="grow" type="url" bind:value={playgroundAddress} />
+      </label>
       <p class="hint">Nodes do not serve the playground. <code>kv play</code> starts one on your own machine.</p>
     {/if}
-    {#if /^https?:\/\//.test(site)}
-      <a class="main" href="{site.replace(/#.*/, '')}#own={model}/1" target="_blank" rel="noreferrer">Open the model</a>
+    {#if /^https?:\/\//.test(playgroundAddress)}
+      <a
+        class="main"
+        href="{playgroundAddress.replace(/#.*/, '')}#own={packedModel}/1"
+        target="_blank"
+        rel="noreferrer">
+        Open the model
+      </a>
     {/if}
   </Dialog>
 {/if}

@@ -22,9 +22,9 @@
   const sliders = $derived(settings.sliders);
 
   /** The members that have reported other settings. */
-  const differing = $derived.by(() => {
-    const own = latest.reports.find(({ name }) => name === latest.seen_by)?.settings_digest;
-    return latest.reports.filter(({ settings_digest }) => settings_digest !== own).map(({ name }) => name);
+  const differingNames = $derived.by(() => {
+    const ownDigest = latest.reports.find(({ name }) => name === latest.seen_by)?.settings_digest;
+    return latest.reports.filter(({ settings_digest }) => settings_digest !== ownDigest).map(({ name }) => name);
   });
 </script>
 
@@ -47,8 +47,10 @@
 
 {#if cluster.isLive}
   <p class="hint note">
-    {#if !cluster.playground}Changes wait for Apply.{/if}
-    {#if differing.length > 0}These are the settings of {latest.seen_by}. Others differ: {differing.join(', ')}.{/if}
+    {#if !cluster.gateway}Changes wait for Apply.{/if}
+    {#if differingNames.length > 0}
+      These are the settings of {latest.seen_by}. Others differ: {differingNames.join(', ')}.
+    {/if}
   </p>
 {/if}
 

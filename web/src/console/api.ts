@@ -18,6 +18,8 @@ export interface Options {
   timeoutMs?: number;
 }
 
+const DEFAULT_TIMEOUT_MS = 35_000;
+
 /** Where the token is stored. The key has the path, because clusters may share an origin behind a reverse proxy. */
 const TOKEN_KEY = `kv-token ${location.pathname}`;
 
@@ -32,7 +34,10 @@ export const session = {
 };
 
 /** Sends a request, and returns the response whatever its status. The path has no slash in front. */
-export async function send(path: string, { timeoutMs = 35_000, ...options }: Options = {}): Promise<Response> {
+export async function send(
+  path: string,
+  { timeoutMs = DEFAULT_TIMEOUT_MS, ...options }: Options = {},
+): Promise<Response> {
   const headers = { ...options.headers };
   if (session.token) headers['authorization'] = `Bearer ${session.token}`;
 
@@ -51,7 +56,7 @@ export async function send(path: string, { timeoutMs = 35_000, ...options }: Opt
 }
 
 /** Returns a successful response, and throws a `Refusal` for any other. */
-export async function accepted(response: Response): Promise<Response> {
+export async function ensureOk(response: Response): Promise<Response> {
   if (response.ok) return response;
 
   const { error = `the answer has status ${response.status}`, code } = await jsonOrEmpty(response);
@@ -75,11 +80,17 @@ export async function call<T>(path: string, method = 'GET', body?: unknown, head
     options.headers = { ...headers, 'content-type': 'application/json' };
   }
 
-  const response = await accepted(await send(path, options));
+  const response = await ensureOk(await send(path, options));
   return response.json();
 }
 
+/** Gets JSON from the node with this name, or with an empty name from any. */
+export function getFrom<T>(node: string, path: string): Promise<T> {
+  const noBody = undefined;
+  return call<T>(path, 'GET', noBody, viaNodeHeader(node));
+}
+
 /** The header with which `kv play` passes a request on to this node. An empty name leaves the choice to it. */
-export function through(node: string): Record<string, string> {
+export function viaNodeHeader(node: string): Record<string, string> {
   return node ? { 'kv-through': node } : {};
 }

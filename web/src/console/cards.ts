@@ -10,7 +10,9 @@ import { count } from '../state/format';
 import type { Cluster } from './cluster.svelte';
 import { duration, perSecond } from './format';
 import type { Keyspace } from './keys';
-import { forKeyspace, type Reading } from './readings';
+import { forKeyspace, type Sample } from './samples';
+
+const SERVERS_PER_SHARD_MIN = 2;
 
 const plain = (text: string): Word => ({ text, tone: 'plain' });
 
@@ -24,20 +26,20 @@ export function cardsOf(cluster: Cluster, keyspace: Keyspace): Card[] {
 }
 
 /** The effects by the name of the first slider of a card. Only the present has the reports for them. */
-function effectsOf({ isLive, isOld, latest, readings }: Cluster, keyspace: Keyspace): Record<string, Word> {
-  const reading = readings.at(-1);
-  if (!isLive || isOld || !latest || !reading) return {};
+function effectsOf({ isLive, isOld, latest, liveSamples }: Cluster, keyspace: Keyspace): Record<string, Word> {
+  const sample = liveSamples.at(-1);
+  if (!isLive || isOld || !latest || !sample) return {};
 
   return {
-    replicas: requests(forKeyspace(reading, keyspace)),
-    gossip_interval_ms: suspicion(latest.reports),
-    shards: resharding(latest.topology),
-    election_timeout_ms: leadership(latest.reports),
-    requests: plain(`${perSecond(reading.answered)} answers per second.`),
+    replicas: describeRequests(forKeyspace(sample, keyspace)),
+    gossip_interval_ms: describeSuspicion(latest.reports),
+    shards: describeResharding(latest.topology),
+    election_timeout_ms: describeLeadership(latest.reports),
+    requests: plain(`${perSecond(sample.answered)} answers per second.`),
   };
 }
 
-function requests({ stale, reads, p99_us }: Reading): Word {
+function describeRequests({ stale, reads, p99_us }: Sample): Word {
   if (stale > 0) {
     const verb = stale === 1 ? 'was' : 'were';
     return { text: `${stale} of the last ${reads} reads ${verb} stale.`, tone: 'old' };
@@ -45,12 +47,12 @@ function requests({ stale, reads, p99_us }: Reading): Word {
   return plain(p99_us === null ? 'No request has succeeded lately.' : `99 % take at most ${duration(p99_us)}.`);
 }
 
-function resharding({ members, progress }: Topology): Word {
+function describeResharding({ members, progress }: Topology): Word {
   if (progress) return plain('Keys are moving.');
-  return plain(members.length < 4 ? 'Two shards need four servers.' : '');
+  return plain(members.length < 2 * SERVERS_PER_SHARD_MIN ? 'Two shards need four servers.' : '');
 }
 
-function suspicion(reports: MemberReport[]): Word {
+function describeSuspicion(reports: MemberReport[]): Word {
   for (const { name, suspected = {} } of reports) {
     const suspects = Object.keys(suspected);
     if (suspects.length > 0) return plain(`${name} suspects ${suspects.join(', ')}.`);
@@ -58,11 +60,12 @@ function suspicion(reports: MemberReport[]): Word {
   return plain('No member is suspected.');
 }
 
-function leadership(reports: MemberReport[]): Word {
+function describeLeadership(reports: MemberReport[]): Word {
   const leaders: { name: string; term: number }[] = [];
   for (const { name, groups = [] } of reports) {
     for (const { shard, leader, term } of groups) {
-      if (shard != null && leader === name) leaders.push({ name, term });
+      const isStrongShard = shard != null;
+      if (isStrongShard && leader === name) leaders.push({ name, term });
     }
   }
 

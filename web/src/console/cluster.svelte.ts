@@ -2,21 +2,21 @@
  * What the console, the page for operators, knows of a real cluster: polled from a node, or read from a saved file.
  *
  * A "report" describes the present, and is fetched every second. The "recording" is the cluster's own history of the
- * last hour, a list of "moments", and is extended less often. A "reading" is the numbers that the charts take from one
+ * last hour, a list of "moments", and is extended less often. A "sample" is the numbers that the charts take from one
  * report.
  *
  * `kv play` starts nodes for experiments, and puts a gateway in front of them. If that has served the console,
- * `playground` is set, and the user can also cause faults and start nodes.
+ * `gateway` is set, and the user can also cause faults and start nodes.
  */
 import type { Act } from 'kv-wasm';
 import { messageOf } from '../state/format';
-import { accepted, call, Refusal, send, session } from './api';
+import { ensureOk, call, Refusal, send, session } from './api';
 import { outcomeOf, request, type Answer, type KeyRequest, type Keyspace } from './keys';
-import { frameAt, readingOf, type Measurement, type Reading } from './readings';
+import { frameAt, sampleOf, type Measurement, type Sample } from './samples';
 import { momentOf, parseRecording, type Moment, type Report } from './recording';
 
 /** What `kv play` has done to its nodes. */
-export interface Playground {
+export interface GatewayState {
   nodes: Record<string, 'running' | 'paused' | 'stopped'>;
   links: { between: string[]; fault: { cut: boolean; delay_ms: number } }[];
   latency_ms: number;
@@ -31,30 +31,32 @@ const REPORT_PAUSE_MS = 1_000;
 const RECORDING_PAUSE_MS = 10_000;
 /** After this time without a report, the last one counts as old. */
 const OLD_AFTER_MS = 2_700;
+const REPORT_TIMEOUT_MS = 5_000;
+const CLOCK_TICK_MS = 250;
 const HOUR_MS = 3_600_000;
 
 export class Cluster {
-  /** Who has served the console: a node, a node that wants a `login`, or with `none` a plain web server. */
-  source = $state<'unknown' | 'none' | 'login' | 'node'>('unknown');
-  /** The name of the file that is open. */
+  /** With `login`, a node that wants the user to log in. With `none`, a plain web server. */
+  servedBy = $state<'unknown' | 'none' | 'login' | 'node'>('unknown');
+  /** Empty unless a saved file is open. */
   file = $state('');
   latest = $state.raw<Report | null>(null);
   moments = $state.raw<Moment[]>([]);
-  /** The numbers of each report that this tab has received. */
-  readings = $state.raw<Reading[]>([]);
+  /** One sample for each report that this page has received. */
+  liveSamples = $state.raw<Sample[]>([]);
   /** What the user has done in this tab. */
   acts = $state.raw<Act[]>([]);
-  /** The user's token, or null. */
-  user = $state(session.token);
+  /** Null unless the user has logged in. */
+  userToken = $state(session.token);
   /** The members whose records are not all among the moments. */
   missing = $state.raw<string[]>([]);
   /** The earlier moment that the user has chosen. */
   past = $state.raw<Moment | null>(null);
   /** Why the last request for a report has failed. */
   failure = $state('');
-  playground = $state.raw<Playground | null>(null);
-  /** The user's last request for a key. */
-  request = $state.raw<Answer | null>(null);
+  gateway = $state.raw<GatewayState | null>(null);
+  /** The answer to the user's last request for a key. */
+  lastAnswer = $state.raw<Answer | null>(null);
 
   /** The wall clock, kept as state so that the age of the report is recomputed. */
   #nowMs = $state(0);
@@ -63,7 +65,7 @@ export class Cluster {
   #ageOnArrivalS = $state(0);
   /** When the recording was last asked for. */
   #recordingAskedAtMs = -Infinity;
-  /** Counts the calls of `#forget`. An answer to a request from before the latest call is dropped. */
+  /** Counts the calls of `#reset`. An answer to a request from before the latest call is dropped. */
   #resets = 0;
 
   /** The moment on the screen. */
@@ -75,24 +77,25 @@ export class Cluster {
   readonly isLive = $derived(!this.file && !this.past);
 
   /** Polls for as long as the page is open and visible. */
-  async follow(): Promise<void> {
+  async pollForever(): Promise<void> {
     // Unlike `performance.now`, this clock also runs while the computer sleeps, so a report is old after waking.
     setInterval(() => {
       this.#nowMs = Date.now();
-    }, 250);
+    }, CLOCK_TICK_MS);
 
-    while (this.source !== 'none') {
+    while (this.servedBy !== 'none') {
       // The pause runs during the request, so a slow answer does not stretch the interval.
       const pause = new Promise((resolve) => setTimeout(resolve, REPORT_PAUSE_MS));
-      if (!this.file && this.source !== 'login' && !document.hidden) await this.#refresh();
+      const wantsReports = !this.file && this.servedBy !== 'login' && !document.hidden;
+      if (wantsReports) await this.#fetchReport();
       await pause;
     }
   }
 
-  /** Shows a saved report in place of the node's. */
+  /** Shows a saved file in place of the node's. */
   async open(file: File): Promise<void> {
     const { latest, moments, missing } = parseRecording(await file.text());
-    this.#forget();
+    this.#reset();
 
     this.file = file.name;
     this.latest = latest;
@@ -102,15 +105,15 @@ export class Cluster {
 
   /** Returns to the node, as the user with this token. */
   async connect(token = session.token): Promise<void> {
-    this.#forget();
+    this.#reset();
     session.token = token;
-    this.user = token;
-    if (this.source !== 'none') await this.#refresh();
+    this.userToken = token;
+    if (this.servedBy !== 'none') await this.#fetchReport();
   }
 
   /** Asks `kv play` to cause a fault, or to change the load or the latency. */
-  async play(move: object): Promise<void> {
-    this.playground = await call<Playground>('play', 'POST', move);
+  async tellGateway(order: object): Promise<void> {
+    this.gateway = await call<GatewayState>('play', 'POST', order);
   }
 
   /** Lets `kv play` start a node and make it a member. Returns its name. */
@@ -132,7 +135,7 @@ export class Cluster {
     const took_us = 1_000 * (performance.now() - startMs);
 
     const answer = { keyspace, key, node, took_us, ...outcomeOf(method, response) };
-    if (resets === this.#resets) this.request = answer;
+    if (resets === this.#resets) this.lastAnswer = answer;
     return { response, answer };
   }
 
@@ -144,70 +147,70 @@ export class Cluster {
   }
 
   /** Drops all that is known of the cluster, before another cluster, file or user takes over. */
-  #forget(): void {
+  #reset(): void {
     this.#resets += 1;
     this.#recordingAskedAtMs = -Infinity;
 
-    this.request = null;
+    this.lastAnswer = null;
     this.past = null;
     this.latest = null;
     this.moments = [];
-    this.readings = [];
+    this.liveSamples = [];
     this.acts = [];
     this.missing = [];
     this.failure = '';
     this.file = '';
   }
 
-  #takeReading(report: Report): void {
-    const { playground } = this;
-    const load = playground ? { keyspace: playground.load.keyspace, measured: playground.measured } : undefined;
-    const reading = readingOf(momentOf(report), report.reports, load);
+  #takeSample(report: Report): void {
+    const { gateway } = this;
+    const load = gateway ? { keyspace: gateway.load.keyspace, measured: gateway.measured } : undefined;
+    const sample = sampleOf(momentOf(report), report.reports, load);
 
-    const oldest = reading.frame - frameAt(HOUR_MS);
-    // Readings from this time or later are dropped too, so that the list stays in order. They exist if a node repeats a
+    const oldest = sample.frame - frameAt(HOUR_MS);
+    // Samples from this time or later are dropped too, so that the list stays in order. They exist if a node repeats a
     // report, or if the next report comes from a node whose clock is behind.
-    const kept = this.readings.filter(({ frame }) => oldest < frame && frame < reading.frame);
-    this.readings = [...kept, reading];
+    const kept = this.liveSamples.filter(({ frame }) => oldest < frame && frame < sample.frame);
+    this.liveSamples = [...kept, sample];
   }
 
-  async #refresh(): Promise<void> {
+  async #fetchReport(): Promise<void> {
     const resets = this.#resets;
     try {
-      const response = await send('v1/cluster', { timeoutMs: 5_000 });
+      const response = await send('v1/cluster', { timeoutMs: REPORT_TIMEOUT_MS });
       // The gateway of `kv play` marks its responses. Its state is fetched even if the request for a report has failed.
-      if (response.headers.has('kv-play')) this.playground = await call<Playground>('play');
-      await accepted(response);
+      if (response.headers.has('kv-play')) this.gateway = await call<GatewayState>('play');
+      await ensureOk(response);
       const report: Report = await response.json();
       if (resets !== this.#resets) return;
 
       const isAnotherCluster = this.latest && this.latest.topology.cluster !== report.topology.cluster;
-      if (isAnotherCluster) this.#forget();
+      if (isAnotherCluster) this.#reset();
 
-      this.source = 'node';
+      this.servedBy = 'node';
       this.latest = report;
       this.failure = '';
       this.#receivedAtMs = Date.now();
       this.#ageOnArrivalS = Number(response.headers.get('age'));
-      this.#takeReading(report);
+      this.#takeSample(report);
 
       // If this fails, the charts end early until the next attempt.
       const isRecordingDue = performance.now() - this.#recordingAskedAtMs > RECORDING_PAUSE_MS;
       if (isRecordingDue) this.#extendRecording(report).catch(() => {});
     } catch (error) {
-      if (resets === this.#resets) this.#fail(error);
+      if (resets === this.#resets) this.#noteFailure(error);
     }
   }
 
   /** Notes why a request for a report has failed, and what that tells about who has served the console. */
-  #fail(error: unknown): void {
+  #noteFailure(error: unknown): void {
     const { status, code } = error instanceof Refusal ? error : { status: 0, code: '' };
     if (code && (status === 401 || status === 403)) {
-      this.#forget();
-      this.source = 'login';
-    } else if (this.source === 'unknown') {
+      this.#reset();
+      this.servedBy = 'login';
+    } else if (this.servedBy === 'unknown') {
       // A plain web server sends no error code of kv. After a status from 500 on, keep polling in case it is a node.
-      this.source = code || status >= 500 ? 'node' : 'none';
+      this.servedBy = code || status >= 500 ? 'node' : 'none';
     }
 
     // A user who has not logged in yet sees the form without an error.
@@ -224,7 +227,7 @@ export class Cluster {
     const afterMs = kept.at(-1)?.at_ms ?? 0;
 
     const resets = this.#resets;
-    const response = await accepted(await send(`v1/cluster/recording?after_ms=${afterMs}`));
+    const response = await ensureOk(await send(`v1/cluster/recording?after_ms=${afterMs}`));
     const { moments, missing } = parseRecording(await response.text());
     if (resets !== this.#resets) return;
 

@@ -22,7 +22,7 @@ export interface Invocation {
 const KEYSPACES: Keyspace[] = ['eventual', 'causal', 'strong'];
 
 /** The options that only some keyspaces have. */
-const SUPPORTED: Record<string, Keyspace[]> = {
+const KEYSPACES_BY_OPTION: Record<string, Keyspace[]> = {
   quorum: ['eventual'],
   context: ['eventual', 'causal'],
   'if-absent': ['strong'],
@@ -58,12 +58,12 @@ export function parse(line: string, keyspace: Keyspace): Invocation {
   }
 
   const invocation = { ...argumentsOf(command, rest), name: command.name, keyspace };
-  const named = invocation.options.get('keyspace') ?? keyspace;
-  const chosen = KEYSPACES.find((known) => known === named);
+  const wantedKeyspace = invocation.options.get('keyspace') ?? keyspace;
+  const chosen = KEYSPACES.find((known) => known === wantedKeyspace);
   if (!chosen) throw new Error('--keyspace takes eventual, causal or strong');
   invocation.keyspace = chosen;
 
-  check(invocation);
+  checkOperandsAndOptions(invocation);
   return invocation;
 }
 
@@ -106,12 +106,12 @@ function wordsOf(line: string): string[] {
 function argumentsOf(command: Spelling, words: string[]): Pick<Invocation, 'operands' | 'options'> {
   const operands: string[] = [];
   const options = new Map<string, string>();
-  const left = [...words];
+  const remaining = [...words];
 
-  while (left.length > 0) {
-    const word = left.shift()!;
+  while (remaining.length > 0) {
+    const word = remaining.shift()!;
     if (word === '--') {
-      operands.push(...left);
+      operands.push(...remaining);
       break;
     }
     if (!word.startsWith('--')) {
@@ -120,16 +120,16 @@ function argumentsOf(command: Spelling, words: string[]): Pick<Invocation, 'oper
     }
 
     // A value follows an equals sign, or is the next word.
-    const [, name = '', attached] = /^--([^=]*)(?:=(.*))?$/s.exec(word)!;
+    const [, name = '', valueAfterEquals] = /^--([^=]*)(?:=(.*))?$/s.exec(word)!;
     if (!command.options.includes(name)) {
       const known = command.options.map((option) => `--${option}`).join(', ') || 'none';
       throw new Error(`here, kv ${command.name} has no option --${name}. It has ${known}`);
     }
 
     const isFlag = controls.flags.includes(name);
-    if (isFlag && attached !== undefined) throw new Error(`--${name} takes no value`);
+    if (isFlag && valueAfterEquals !== undefined) throw new Error(`--${name} takes no value`);
 
-    const value = isFlag ? '' : (attached ?? left.shift());
+    const value = isFlag ? '' : (valueAfterEquals ?? remaining.shift());
     if (value === undefined) throw new Error(`--${name} needs a value`);
     options.set(name, value);
   }
@@ -137,13 +137,13 @@ function argumentsOf(command: Spelling, words: string[]): Pick<Invocation, 'oper
 }
 
 /** Throws if the number of operands is wrong, or the options do not fit the keyspace or each other. */
-function check({ name, operands, options, keyspace }: Invocation): void {
+function checkOperandsAndOptions({ name, operands, options, keyspace }: Invocation): void {
   const expected = OPERANDS[name];
   if (expected && !expected.counts.includes(operands.length)) {
     throw new Error(`kv ${name} ${expected.usage}. Put quotes around text with spaces`);
   }
 
-  for (const [option, keyspaces] of Object.entries(SUPPORTED)) {
+  for (const [option, keyspaces] of Object.entries(KEYSPACES_BY_OPTION)) {
     if (!options.has(option) || keyspaces.includes(keyspace)) continue;
     throw new Error(
       `--${option} is not supported in the ${keyspace} keyspace; nothing was changed. It needs --keyspace ${keyspaces.join(' or ')}`,

@@ -20,13 +20,13 @@ test('an outage is listed once, with the events of all members by time', () => {
     moment('Silent for 4 s.', ['silent'], { n1: { down: 900, suspected: 100 }, n2: { down: 800, leads: 500 } }),
     moment('Silent for 9 s.', ['silent'], { n1: {} }),
   ];
-  const intervals = intervalsOf(moments, false, false);
+  const intervals = intervalsOf(moments);
   expect(intervals.map(({ change }) => change?.text)).toEqual(['Silent for 4 s.', 'Healthy.']);
   expect(intervals[0]!.events.map((line) => `${line.names} ${line.text}`)).toEqual([
     'n1 suspected',
     'n2 leads',
     'n1,n2 down',
   ]);
-  expect(intervalsOf(moments, false, true).map(({ requests }) => requests.length)).toEqual([1, 2, 1]);
-  expect(intervalsOf(moments, true, true)).toHaveLength(1);
+  expect(intervalsOf(moments, { withRequests: true }).map(({ requests }) => requests.length)).toEqual([1, 2, 1]);
+  expect(intervalsOf(moments, { onlyWarnings: true, withRequests: true })).toHaveLength(1);
 });

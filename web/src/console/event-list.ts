@@ -31,7 +31,7 @@ const LINES_MAX = 200;
 const SLOW_US = 100_000;
 
 /** The latest intervals in which something has happened. The newest come first, as do the events within each. */
-export function intervalsOf(moments: Moment[], onlyWarnings: boolean, withRequests: boolean): Interval[] {
+export function intervalsOf(moments: Moment[], { onlyWarnings = false, withRequests = false } = {}): Interval[] {
   const isShown = ({ warns }: { warns: boolean }) => warns || !onlyWarnings;
   const intervals: Interval[] = [];
   let lines = 0;
@@ -56,13 +56,13 @@ function newHeadline(moment: Moment, previous: Moment | undefined): Interval['ch
 
   // `unconfirmed` means that the records of some member are missing. That says nothing about the cluster at that time.
   if (diagnosis.findings[0]?.problem === 'unconfirmed') return undefined;
-  if (previous && stateOf(previous) === stateOf(moment)) return undefined;
+  if (previous && healthKeyOf(previous) === healthKeyOf(moment)) return undefined;
 
   return { text: diagnosis.headline, warns: isTroubled(diagnosis) };
 }
 
 /** What decides whether the state has changed. The headline would not do: it counts the seconds of a silence. */
-function stateOf({ diagnosis: { findings, services } }: Moment): string {
+function healthKeyOf({ diagnosis: { findings, services } }: Moment): string {
   const failing = services.map(({ unreadable, unwritable, leaderless }) => [unreadable, unwritable, leaderless]);
   return JSON.stringify([findings[0]?.problem, findings[0]?.members, failing]);
 }
@@ -74,8 +74,8 @@ function eventsOf({ members }: Moment): Line[] {
 
   const lines = new Map<string, Line>();
   for (const { name, text, warns, count } of oldestFirst) {
-    const same = lines.get(text) ?? { names: [], count };
-    lines.set(text, { names: [...same.names, name].sort(), text, warns, count: Math.max(count, same.count) });
+    const earlier = lines.get(text) ?? { names: [], count };
+    lines.set(text, { names: [...earlier.names, name].sort(), text, warns, count: Math.max(count, earlier.count) });
   }
   return [...lines.values()].reverse();
 }

@@ -10,7 +10,8 @@ export function duration(us: number | null | undefined): string {
 }
 
 export function perSecond(perMinute: number): string {
-  return (perMinute / 60).toLocaleString('en', { maximumFractionDigits: perMinute < 600 ? 1 : 0 });
+  const rate = perMinute / 60;
+  return rate.toLocaleString('en', { maximumFractionDigits: rate < 10 ? 1 : 0 });
 }
 
 /** A local time, with the date unless it is today. */
@@ -33,7 +34,7 @@ export function textOf(bytes: Uint8Array): string | null {
   }
 }
 
-export function hexOf(bytes: Uint8Array, prefix = '', separator = ' '): string {
+export function hexOf(bytes: Uint8Array, { prefix = '', separator = ' ' } = {}): string {
   return Array.from(bytes, (byte) => prefix + byte.toString(16).padStart(2, '0')).join(separator);
 }
 
@@ -45,9 +46,14 @@ export function fromHex(text: string): Uint8Array<ArrayBuffer> {
   return Uint8Array.from(digits.match(/../g) ?? [], (pair) => parseInt(pair, 16));
 }
 
-/** The beginning of a key or a value. */
+const PREVIEW_CHARACTERS_MAX = 1_024;
+const PREVIEW_BYTES_MAX = 64;
+
+/** The beginning of a key or a value: as text if possible, and otherwise in hexadecimal. */
 export function preview(bytes: Uint8Array): string {
-  return textOf(bytes)?.slice(0, 1_024) ?? `0x${hexOf(bytes.subarray(0, 64), '', '')}`;
+  const text = textOf(bytes);
+  if (text !== null) return text.slice(0, PREVIEW_CHARACTERS_MAX);
+  return `0x${hexOf(bytes.subarray(0, PREVIEW_BYTES_MAX), { separator: '' })}`;
 }
 
 /** A JSON string, an empty object or array, a punctuation mark, or white space. */
@@ -86,7 +92,7 @@ export function shellWord(word: string | Uint8Array): string {
   const bytes = typeof word === 'string' ? new TextEncoder().encode(word) : word;
   const text = textOf(bytes);
   // In `$'…'`, the shell turns each `\xNN` into a byte.
-  if (text === null || /[\t\n]/.test(text)) return `$'${hexOf(bytes, '\\x', '')}'`;
+  if (text === null || /[\t\n]/.test(text)) return `$'${hexOf(bytes, { prefix: '\\x', separator: '' })}'`;
 
   const needsNoQuotes = /^[\w./:-]+$/.test(text);
   // Nothing can be escaped within single quotes. So `'\''` closes them, adds a quote, and opens them again.

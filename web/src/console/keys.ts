@@ -8,7 +8,7 @@
  * the replicas that took part. The console shows that in its picture of the cluster.
  */
 import { fromBase64 } from '../state/link-encoding';
-import { accepted, call, send, through, type Options } from './api';
+import { ensureOk, getFrom, send, viaNodeHeader, type Options } from './api';
 import { hexOf } from './format';
 
 export type Keyspace = 'eventual' | 'causal' | 'strong';
@@ -47,7 +47,7 @@ export interface Answer {
   key: Bytes;
   node: string;
   /** The outcome in a word. */
-  told: string;
+  outcome: string;
   failed: boolean;
   /** How long the request took, as the browser saw it. */
   took_us: number;
@@ -83,11 +83,15 @@ interface Page {
   records: { key: string; value_base64?: string; siblings?: { value_base64: string }[] }[];
 }
 
+const MULTIPLE_CHOICES = 300;
+const NOT_FOUND = 404;
+const GATEWAY_TIMEOUT = 504;
+
 /** The most keys that are asked for at once. */
 const PAGE_MAX = 1_000;
 /** The word for the success of each method. */
-const TOLD = { GET: 'read', PUT: 'saved', DELETE: 'deleted' };
-export type Method = keyof typeof TOLD;
+const SUCCESS_WORDS = { GET: 'read', PUT: 'saved', DELETE: 'deleted' };
+export type Method = keyof typeof SUCCESS_WORDS;
 
 /** The next keys with a prefix, and where to go on. */
 export async function list(keyspace: Keyspace, listing: Listing): Promise<{ keys: Listed[]; cursor: string | null }> {
@@ -102,7 +106,7 @@ export async function list(keyspace: Keyspace, listing: Listing): Promise<{ keys
     if (isStale) query.push('read=stale');
     if (cursor !== null) query.push(`cursor=${encodeURIComponent(cursor)}`);
 
-    const page: Page = await call(`v1/${keyspace}/keys?${query.join('&')}`, 'GET', undefined, through(node));
+    const page: Page = await getFrom(node, `v1/${keyspace}/keys?${query.join('&')}`);
     // A record has either one value or several siblings. The defaults turn the first case into the second.
     for (const { key, value_base64 = '', siblings = [{ value_base64 }] } of page.records) {
       keys.push({ key: percentDecoded(key), values: siblings.map((sibling) => fromBase64(sibling.value_base64)) });
@@ -120,7 +124,7 @@ function percentDecoded(key: string): Bytes {
 
 /** Sends a request for one key. Every byte of the key is escaped, so that no key can name another path. */
 export function request({ method, keyspace, key, value, node, quorum, headers }: KeyRequest): Promise<Response> {
-  const escaped = hexOf(key, '%', '');
+  const escaped = hexOf(key, { prefix: '%', separator: '' });
   if (escaped === '') throw new Error('a key cannot be empty; nothing was changed');
   // A browser takes `.` and `..` for steps in the path, even if they are escaped.
   if (/^(%2e){1,2}$/.test(escaped)) throw new Error('a browser cannot name this key; use a terminal');
@@ -128,7 +132,7 @@ export function request({ method, keyspace, key, value, node, quorum, headers }:
   const quorumName = method === 'GET' ? 'r' : 'w';
   const quorumQuery = quorum === undefined ? '' : `&${quorumName}=${quorum}`;
 
-  const options: Options = { method, headers: { ...headers, ...through(node) } };
+  const options: Options = { method, headers: { ...headers, ...viaNodeHeader(node) } };
   if (value) options.body = value;
   return send(`v1/${keyspace}/keys/${escaped}?receipt=1${quorumQuery}`, options);
 }
@@ -136,33 +140,33 @@ export function request({ method, keyspace, key, value, node, quorum, headers }:
 /** The parts of an `Answer` that the status and the receipt of a response give. */
 export function outcomeOf(method: Method, { status, headers }: Response) {
   const isRead = method === 'GET';
-  // Status 404 is a valid answer: the key has no value.
-  const failed = status >= 400 && status !== 404;
+  // "Not found" is a valid answer: the key has no value.
+  const failed = status >= 400 && status !== NOT_FOUND;
 
-  let told: string = TOLD[method];
+  let outcome: string = SUCCESS_WORDS[method];
   // A write that has timed out may or may not have happened.
-  if (status === 504 && !isRead) told = 'not sure';
-  else if (failed) told = 'refused';
-  else if (status === 404) told = 'nothing';
+  if (status === GATEWAY_TIMEOUT && !isRead) outcome = 'not sure';
+  else if (failed) outcome = 'refused';
+  else if (status === NOT_FOUND) outcome = 'nothing';
 
   const receipt: Receipt = JSON.parse(headers.get('kv-receipt') ?? '{}');
   const replicas = receipt.acknowledged ?? (receipt.replica ? [receipt.replica] : []);
   const part = receipt.partition ?? receipt.shard;
-  return { told, failed, part, written: isRead ? [] : replicas, read: isRead ? replicas : [] };
+  return { outcome, failed, part, written: isRead ? [] : replicas, read: isRead ? replicas : [] };
 }
 
 /** The version in the answer to a read. */
-export async function versionRead(keyspace: Keyspace, response: Response): Promise<Version> {
-  if (response.status === 404) return versionOf(keyspace, response, []);
+export async function versionFromRead(keyspace: Keyspace, response: Response): Promise<Version> {
+  if (response.status === NOT_FOUND) return versionOf(keyspace, response, []);
 
-  // Status 300 means that the key has siblings, which come as JSON.
-  if (response.status === 300) {
+  // The key has siblings, which come as JSON.
+  if (response.status === MULTIPLE_CHOICES) {
     const { siblings }: { siblings: { value_base64: string }[] } = await response.json();
     const values = siblings.map((sibling) => fromBase64(sibling.value_base64));
     return versionOf(keyspace, response, values);
   }
 
-  await accepted(response);
+  await ensureOk(response);
   const value = new Uint8Array(await response.arrayBuffer());
   return versionOf(keyspace, response, [value]);
 }
@@ -175,11 +179,11 @@ export function versionOf(keyspace: Keyspace, { headers }: Response, values: Byt
 
   const responseHeader = keyspace === 'strong' ? 'etag' : 'kv-context';
   const requestHeader = keyspace === 'strong' ? 'if-match' : 'kv-context';
-  const version = headers.get(responseHeader);
-  if (version === null) {
+  const revisionOrContext = headers.get(responseHeader);
+  if (revisionOrContext === null) {
     throw new Error(`the answer has no header ${responseHeader}, so the key cannot be edited; check your proxy`);
   }
 
   // A proxy that compresses the answer puts `W/` before the ETag. The node expects its own ETag back, without that.
-  return { values, expires, condition: { [requestHeader]: version.replace(/^W\//, '') } };
+  return { values, expires, condition: { [requestHeader]: revisionOrContext.replace(/^W\//, '') } };
 }

@@ -12,7 +12,7 @@ import { count, fitted } from '../state/format';
 import type { Cluster } from './cluster.svelte';
 import { preview } from './format';
 import type { Answer, Keyspace } from './keys';
-import { readingOf } from './readings';
+import { sampleOf } from './samples';
 import type { Moment } from './recording';
 
 /** Places on the ring go from 0 up to this. */
@@ -54,25 +54,18 @@ export function badgesOf({ diagnosis }: Moment, member: number): string[] {
 
 /** What the stage draws of a moment. `live` is null unless the moment is the present. */
 export function pictureOf(moment: Moment, keyspace: Keyspace, live: Cluster | null): Picture {
-  const { topology, diagnosis } = moment;
-  const indexOf = (name: string) => topology.members.findIndex((member) => member.name === name);
-  const indexesOf = (names: string[]) => names.map(indexOf).filter((index) => index >= 0);
+  const { topology } = moment;
 
-  const request = live?.request?.keyspace === keyspace ? live.request : undefined;
-  const owners = request?.part === undefined ? [] : (partsOf(moment, keyspace)[request.part] ?? []);
+  const answer = live?.lastAnswer?.keyspace === keyspace ? live.lastAnswer : undefined;
+  const owners = answer?.part === undefined ? [] : (ownersByPart(moment, keyspace)[answer.part] ?? []);
 
   const servers = topology.members.map((_, index) => {
     const server = serverOf(moment, index, keyspace, live);
-    const notes = [server.note, roleIn(request, server)];
+    const notes = [server.note, roleIn(answer, server)];
     return { ...server, owns: owners.includes(index), note: notes.filter(Boolean).join(' · ') };
   });
 
-  // Under `kv play`, the cuts and delays are those that it has caused, even if the members have not noticed them yet.
-  // Otherwise, the cuts come from the diagnosis, and no delays are shown.
-  const links = live?.playground?.links.map(({ between, fault }) => ({ ends: indexesOf(between), ...fault }));
-  const memberLinks = links?.filter(({ ends }) => ends.length === 2);
-  const cuts = memberLinks ? memberLinks.filter(({ cut }) => cut).map(({ ends }) => ends) : diagnosis.cuts;
-  const delayed = memberLinks?.filter(({ delay_ms }) => delay_ms > 0) ?? [];
+  const { cuts, delayed } = linkFaultsOf(moment, live);
 
   return {
     servers,
@@ -80,7 +73,7 @@ export function pictureOf(moment: Moment, keyspace: Keyspace, live: Cluster | nu
     clients: [],
     messages: [],
     traffic: [],
-    shards: keyspace === 'causal' && topology.causal.length > 1 ? partsOf(moment, keyspace) : [],
+    shards: keyspace === 'causal' && topology.causal.length > 1 ? ownersByPart(moment, keyspace) : [],
     // A picture lists each direction of a cut cable.
     cuts: cuts.flatMap(([one = 0, other = 0]): Picture['cuts'] => [
       [one, other],
@@ -95,11 +88,29 @@ export function pictureOf(moment: Moment, keyspace: Keyspace, live: Cluster | nu
 }
 
 /**
- * The ring of a keyspace. `followed` is the part that has the shown key. The key's hash is unknown here, so the key is
+ * The links that are cut, and those that are delayed. Under `kv play`, these are the faults that it has caused, even
+ * if the members have not noticed them yet. Otherwise, the cuts come from the diagnosis, and no delays are known.
+ */
+function linkFaultsOf({ topology, diagnosis }: Moment, live: Cluster | null) {
+  if (!live?.gateway) return { cuts: diagnosis.cuts, delayed: [] };
+
+  const indexOf = (name: string) => topology.members.findIndex((member) => member.name === name);
+  const indexesOf = (names: string[]) => names.map(indexOf).filter((index) => index >= 0);
+  const links = live.gateway.links.map(({ between, fault }) => ({ ends: indexesOf(between), ...fault }));
+  const betweenMembers = links.filter(({ ends }) => ends.length === 2);
+
+  return {
+    cuts: betweenMembers.filter(({ cut }) => cut).map(({ ends }) => ends),
+    delayed: betweenMembers.filter(({ delay_ms }) => delay_ms > 0),
+  };
+}
+
+/**
+ * The ring of a keyspace. `keyPart` is the part that has the shown key. The key's hash is unknown here, so the key is
  * drawn in the middle of that part.
  */
-export function ringOf(moment: Moment, keyspace: Keyspace, followed = 0): Ring {
-  const parts = partsOf(moment, keyspace);
+export function ringOf(moment: Moment, keyspace: Keyspace, keyPart = 0): Ring {
+  const parts = ownersByPart(moment, keyspace);
   const bound = (part: number) => (part * RING_SIZE) / parts.length;
   const oldOwners = keyspace === 'eventual' ? moment.topology.old_owners : undefined;
 
@@ -116,7 +127,7 @@ export function ringOf(moment: Moment, keyspace: Keyspace, followed = 0): Ring {
 
   return {
     arcs,
-    position: bound(followed + 0.5),
+    position: bound(keyPart + 0.5),
     hash: '',
     keys: 0,
     moved_keys: 0,
@@ -129,18 +140,17 @@ export function ringOf(moment: Moment, keyspace: Keyspace, followed = 0): Ring {
 }
 
 /** The members that store each part. In a damaged file, an index may match no member. Such indexes are left out. */
-function partsOf({ topology }: Moment, keyspace: Keyspace): number[][] {
+function ownersByPart({ topology }: Moment, keyspace: Keyspace): number[][] {
   const parts = keyspace === 'eventual' ? topology.owners : topology[keyspace];
   return parts.map((members) => members.filter((member) => member in topology.members));
 }
 
 function serverOf(moment: Moment, index: number, keyspace: Keyspace, live: Cluster | null): Server {
   const { name, zone, leaving } = moment.topology.members[index]!;
-  // Here, `leads` is a number: how many shards the member leads.
-  const { presence, leads } = moment.diagnosis.members[index]!;
+  const { presence, leads: shardsLed } = moment.diagnosis.members[index]!;
   const report = live?.latest?.reports.find((reported) => reported.name === name);
-  const process = STATE_OF_PROCESS[live?.playground?.nodes[name] ?? 'running'];
-  const state = process ?? (presence === 'silent' ? 'silent' : 'up');
+  const stateOfProcess = STATE_OF_PROCESS[live?.gateway?.nodes[name] ?? 'running'];
+  const state = stateOfProcess ?? (presence === 'silent' ? 'silent' : 'up');
 
   // A server shows a term only if `strong` has a single shard, because each shard has a term of its own.
   const isRaft = keyspace === 'strong';
@@ -155,33 +165,33 @@ function serverOf(moment: Moment, index: number, keyspace: Keyspace, live: Clust
     proposed: [],
     term: isRaft ? group?.term : undefined,
     slots: undefined,
-    note: leaving ? 'leaving' : noteOf(moment, keyspace, leads, report),
+    note: leaving ? 'leaving' : noteOf(moment, keyspace, shardsLed, report),
     badges: badgesOf(moment, index),
-    leads: isRaft && leads > 0 && state === 'up',
+    leads: isRaft && shardsLed > 0 && state === 'up',
     timer: undefined,
     stats: { keys: null, behind: 0, hints: 0, load: state === 'up' ? loadOf(moment, name, live) : [] },
   };
 }
 
 /** The text below a server: the writes that wait to be copied, or in `strong` what it leads. */
-function noteOf({ topology }: Moment, keyspace: Keyspace, leads: number, report: MemberReport | undefined): string {
+function noteOf({ topology }: Moment, keyspace: Keyspace, shardsLed: number, report: MemberReport | undefined): string {
   if (keyspace === 'eventual') return report?.missed_writes ? count(report.missed_writes, 'hint') : '';
   if (keyspace === 'causal') return report?.causal_lag ? `lacks ${count(report.causal_lag, 'write')}` : '';
-  if (leads === 0) return '';
-  return topology.strong.length === 1 ? 'leader' : `leads ${count(leads, 'shard')}`;
+  if (shardsLed === 0) return '';
+  return topology.strong.length === 1 ? 'leader' : `leads ${count(shardsLed, 'shard')}`;
 }
 
 /** What a server has done for the user's last request. */
-function roleIn(request: Answer | undefined, { name, state }: Server): string {
-  if (!request || state !== 'up') return '';
+function roleIn(answer: Answer | undefined, { name, state }: Server): string {
+  if (!answer || state !== 'up') return '';
 
-  const key = fitted(preview(request.key).slice(0, 20), 8);
-  if (request.written.includes(name)) return `wrote ${key}`;
-  return request.read.includes(name) ? `read ${key}` : '';
+  const key = fitted(preview(answer.key).slice(0, 20), 8);
+  if (answer.written.includes(name)) return `wrote ${key}`;
+  return answer.read.includes(name) ? `read ${key}` : '';
 }
 
 /** The requests per second of a member in its last reports, oldest first. */
 function loadOf(moment: Moment, name: string, live: Cluster | null): number[] {
-  const readings = live?.readings.slice(-LOAD_BARS) ?? [readingOf(moment)];
-  return readings.flatMap(({ loads }) => loads.get(name) ?? []);
+  const samples = live?.liveSamples.slice(-LOAD_BARS) ?? [sampleOf(moment)];
+  return samples.flatMap(({ ratesByMember }) => ratesByMember.get(name) ?? []);
 }

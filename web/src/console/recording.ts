@@ -39,9 +39,9 @@ export interface Recording {
 /** The time between two moments of a recording. */
 export const INTERVAL_MS = 5_000;
 
-// `fits` checks a file against the following examples, which have only the fields that the console uses. Only the types
-// of their values matter: 0 stands for any number, NaN for an optional number, and [''] for any list of strings.
-const VITALS = {
+// `hasShapeOf` checks a file against the following examples, which have only the fields that the console uses. Only the
+// types of their values matter: 0 stands for any number, NaN for an optional number, and [''] for any list of strings.
+const VITALS_SHAPE = {
   requests_per_minute: 0,
   failures_per_minute: 0,
   request_p99_us: NaN,
@@ -49,7 +49,7 @@ const VITALS = {
   disk_bytes: 0,
   disk_free_bytes: 0,
 };
-const STATE = {
+const STATE_SHAPE = {
   at_ms: 0,
   topology: {
     members: [{ name: '', address: '', zone: '', weight: 0, release: '' }],
@@ -67,16 +67,16 @@ const STATE = {
     under_replicated_partitions: NaN,
   },
 };
-const ACTIVITY = {
+const ACTIVITY_SHAPE = {
   name: '',
-  vitals: VITALS,
+  vitals: VITALS_SHAPE,
   events: [{ text: '', count: 0, ago_ms: NaN }],
   requests: [{ keyspace: '', operation: '', duration_us: 0, count: 0 }],
 };
-const RECORDING = {
-  latest: { ...STATE, seen_by: '', reports: [{ name: '', vitals: VITALS }] },
+const RECORDING_SHAPE = {
+  latest: { ...STATE_SHAPE, seen_by: '', reports: [{ name: '', vitals: VITALS_SHAPE }] },
   missing: [''],
-  moments: [{ ...STATE, members: [ACTIVITY] }],
+  moments: [{ ...STATE_SHAPE, members: [ACTIVITY_SHAPE] }],
 };
 
 /** Reads a recording. A moment leaves out its topology or diagnosis if that has not changed, so this fills them in. */
@@ -96,8 +96,8 @@ export function parseRecording(text: string): Recording {
       moment.diagnosis ??= all[index - 1]!.diagnosis;
     });
 
-    const hasRightShape = fits(recording, RECORDING, new Set());
-    if (hasRightShape && [...recording.moments, recording.latest].every(isConsistent)) return recording;
+    const hasRightShape = hasShapeOf(recording, RECORDING_SHAPE, new Set());
+    if (hasRightShape && [...recording.moments, recording.latest].every(diagnosesEachMember)) return recording;
   } catch {
     // The advice is the same, whatever is wrong with it.
   }
@@ -130,7 +130,7 @@ export function isTroubled({ findings }: Diagnosis): boolean {
 }
 
 /** Whether a value has the shape of an example. Moments share objects, so those in `checked` are not checked again. */
-function fits(value: unknown, example: unknown, checked: Set<unknown>): boolean {
+function hasShapeOf(value: unknown, example: unknown, checked: Set<unknown>): boolean {
   if (typeof example !== 'object') {
     const isOptional = Number.isNaN(example);
     return typeof value === typeof example || (isOptional && value == null);
@@ -140,11 +140,12 @@ function fits(value: unknown, example: unknown, checked: Set<unknown>): boolean 
   if (checked.has(value)) return true;
   checked.add(value);
 
-  if (Array.isArray(example)) return Array.isArray(value) && value.every((item) => fits(item, example[0], checked));
-  return Object.entries(example!).every(([name, part]) => fits(Reflect.get(value, name), part, checked));
+  if (Array.isArray(example))
+    return Array.isArray(value) && value.every((item) => hasShapeOf(item, example[0], checked));
+  return Object.entries(example!).every(([name, part]) => hasShapeOf(Reflect.get(value, name), part, checked));
 }
 
 /** Whether there are members, and each has a diagnosis. The console uses the same index in both lists. */
-function isConsistent({ topology: { members }, diagnosis }: Moment | Report): boolean {
+function diagnosesEachMember({ topology: { members }, diagnosis }: Moment | Report): boolean {
   return members.length > 0 && members.length === diagnosis.members.length;
 }

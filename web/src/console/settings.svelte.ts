@@ -3,7 +3,7 @@
  *
  * The sliders are those of the simulator, with their usual values, or "stops". `sliders` fits them to this cluster.
  * Most stand for a setting of the nodes. `shards` is the number of causal shards, and `latency` and `requests` exist
- * only under `kv play`, which starts nodes for experiments (`cluster.playground`).
+ * only under `kv play`, which starts nodes for experiments (`cluster.gateway`).
  *
  * Under `kv play`, a slider changes the cluster at once. On any other cluster, it only makes a `Proposal`, which shows
  * what the change would cause, and waits for Apply.
@@ -11,7 +11,7 @@
 import type { Slider } from 'kv-wasm';
 import { controls } from 'virtual:controls';
 import type { Adjuster } from '../figure/adjuster';
-import { call, through } from './api';
+import { call, viaNodeHeader } from './api';
 import { Attempt } from './attempt.svelte';
 import type { Cluster } from './cluster.svelte';
 import type { Keyspace } from './keys';
@@ -30,7 +30,8 @@ export interface Proposal {
  * For how long a slider shows a value that was applied, while the reports catch up. The slider cannot simply wait until
  * a report has the value, because another user may have replaced it by then.
  */
-const AWAITED_MS = 5_000;
+const UNCONFIRMED_MS = 5_000;
+const SERVERS_PER_SHARD_MIN = 2;
 const QUORUMS = ['read_quorum', 'write_quorum'];
 
 export class Settings implements Adjuster {
@@ -40,7 +41,7 @@ export class Settings implements Adjuster {
   readonly attempt = new Attempt();
   proposal = $state.raw<Proposal | null>(null);
   /** The values that were sent, and that the reports may not show yet. */
-  #awaited = $state.raw<Values>({});
+  #unconfirmed = $state.raw<Values>({});
 
   constructor(
     private readonly cluster: Cluster,
@@ -51,14 +52,14 @@ export class Settings implements Adjuster {
   /** The sliders that this cluster has. */
   get sliders(): Slider[] {
     // A proposed value hides one that was sent, which hides the reported one. A slider without any value is left out.
-    const values = { ...this.#current(), ...this.#awaited, ...this.proposal?.values };
+    const values = { ...this.#reportedValues(), ...this.#unconfirmed, ...this.proposal?.values };
     const known = controls.sliders.filter(({ name }) => Number.isInteger(values[name]));
-    return known.map((slider) => this.#fitted(slider, values));
+    return known.map((slider) => this.#fitToCluster(slider, values));
   }
 
   slide(name: string, value: number): void {
-    const values = withDependents(name, value, this.#current());
-    if (this.cluster.playground) void this.attempt.run(() => this.apply(values));
+    const values = withDependents(name, value, this.#reportedValues());
+    if (this.cluster.gateway) void this.attempt.run(() => this.apply(values));
     else this.propose(values);
   }
 
@@ -68,14 +69,15 @@ export class Settings implements Adjuster {
 
   /** Shows what these values would cause, and waits for `applyProposal` or `cancel`. */
   propose(values: Values): void {
-    const current = this.#current();
-    const changes = Object.entries(values).filter(([name, value]) => current[name] !== value);
+    const reportedValues = this.#reportedValues();
+    const changes = Object.entries(values).filter(([name, value]) => reportedValues[name] !== value);
     const proposal = changes.length > 0 ? { values: Object.fromEntries(changes) } : null;
     this.proposal = proposal;
 
     void this.attempt.run(async () => {
       // Nodes can forecast only the change of a single setting.
-      if (!proposal || changes.length > 1 || 'shards' in values) return;
+      const canForecast = changes.length === 1 && !('shards' in values);
+      if (!proposal || !canForecast) return;
 
       const [name, value] = changes[0]!;
       const forecast = await call<Report>(`v1/cluster?suppose=${name}:${value}`);
@@ -100,38 +102,38 @@ export class Settings implements Adjuster {
 
   /** Changes the cluster, and marks that in the charts. `node` is the node to ask; empty for any. */
   async apply(values: Values, node = ''): Promise<void> {
-    this.#awaited = values;
-    const forget = () => {
-      if (this.#awaited === values) this.#awaited = {};
+    this.#unconfirmed = values;
+    const dropUnconfirmed = () => {
+      if (this.#unconfirmed === values) this.#unconfirmed = {};
     };
 
     try {
       await this.#send(values, node);
     } catch (error) {
-      forget();
+      dropUnconfirmed();
       throw error;
     }
-    setTimeout(forget, AWAITED_MS);
+    setTimeout(dropUnconfirmed, UNCONFIRMED_MS);
 
     const changes = Object.entries(values).map(([name, value]) => describe(name, value));
     this.cluster.mark(changes.join(', '));
   }
 
   /** The values of the moment that is shown. */
-  #current(): Values {
-    const { shown, playground, isLive } = this.cluster;
+  #reportedValues(): Values {
+    const { shown, gateway, isLive } = this.cluster;
     if (!shown) return {};
 
     const values: Values = { ...shown.topology.settings, shards: Math.max(shown.topology.causal.length, 1) };
-    if (playground && isLive) {
-      values['latency'] = playground.latency_ms;
-      values['requests'] = playground.load.per_second;
+    if (gateway && isLive) {
+      values['latency'] = gateway.latency_ms;
+      values['requests'] = gateway.load.per_second;
     }
     return values;
   }
 
   /** A slider with the stops that fit this cluster, at its value. */
-  #fitted(slider: Slider, values: Values): Slider {
+  #fitToCluster(slider: Slider, values: Values): Slider {
     const { name } = slider;
     const value = values[name]!;
     const members = this.cluster.shown!.topology.members.length;
@@ -142,16 +144,16 @@ export class Settings implements Adjuster {
     const all = [...new Set([...usualStops, ...extraStops])].sort((one, other) => one - other);
 
     // The current value is always allowed. A quorum above the number of copies is shown, but refused.
-    const highestShown = Math.max(highestUsefulValue(name, members), value);
+    const highestOffered = Math.max(highestUsefulValue(name, members), value);
     const highestAccepted = QUORUMS.includes(name) ? Math.max(values['replicas']!, value) : Infinity;
-    const shown = all.filter((stop) => stop <= highestShown);
-    const accepted = shown.filter((stop) => stop <= highestAccepted);
+    const offered = all.filter((stop) => stop <= highestOffered);
+    const accepted = offered.filter((stop) => stop <= highestAccepted);
 
     return {
       ...slider,
       values: accepted.map((stop) => [stop, textOf(slider, stop)]),
       position: accepted.indexOf(value),
-      refused_above: shown.length - accepted.length,
+      refused_above: offered.length - accepted.length,
       obstacle: this.#obstacle(name, accepted.length),
     };
   }
@@ -166,12 +168,13 @@ export class Settings implements Adjuster {
 
   async #send(values: Values, node: string): Promise<void> {
     const { latency, requests, shards, ...settings } = values;
-    if (latency !== undefined) await this.cluster.play({ latency });
-    if (requests !== undefined) await this.cluster.play({ load: { per_second: requests, keyspace: this.keyspace() } });
+    if (latency !== undefined) await this.cluster.tellGateway({ latency });
+    if (requests !== undefined)
+      await this.cluster.tellGateway({ load: { per_second: requests, keyspace: this.keyspace() } });
     if (shards !== undefined) await call('v1/reshard', 'POST', { shards });
 
     const typed = Object.entries(settings).map(([name, value]) => [name, typedValue(name, value)]);
-    if (typed.length > 0) await call('v1/settings', 'PATCH', Object.fromEntries(typed), through(node));
+    if (typed.length > 0) await call('v1/settings', 'PATCH', Object.fromEntries(typed), viaNodeHeader(node));
   }
 }
 
@@ -205,8 +208,7 @@ function textOf({ name, values }: Slider, value: number): string {
 
 /** The highest value that makes sense with this many members. */
 function highestUsefulValue(name: string, members: number): number {
-  // Each causal shard needs two servers.
-  if (name === 'shards') return members / 2;
+  if (name === 'shards') return members / SERVERS_PER_SHARD_MIN;
   return name === 'replicas' || QUORUMS.includes(name) ? members : Infinity;
 }
 
@@ -214,16 +216,16 @@ function highestUsefulValue(name: string, members: number): number {
  * A new value, with the changes that it needs. Nodes refuse a number of copies that other settings do not fit. For
  * example, going down to one copy also lowers both quorums to 1.
  */
-function withDependents(name: string, value: number, current: Values): Values {
+function withDependents(name: string, value: number, reportedValues: Values): Values {
   const values = { [name]: value };
   if (name !== 'replicas') return values;
 
   for (const quorum of QUORUMS) {
-    if (current[quorum]! > value) values[quorum] = value;
+    if (reportedValues[quorum]! > value) values[quorum] = value;
   }
 
   // Nodes require `clock_threshold` to be at least `replicas` + 2.
   const thresholdMin = value + 2;
-  if (current['clock_threshold']! < thresholdMin) values['clock_threshold'] = thresholdMin;
+  if (reportedValues['clock_threshold']! < thresholdMin) values['clock_threshold'] = thresholdMin;
   return values;
 }

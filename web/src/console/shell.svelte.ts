@@ -4,17 +4,17 @@
  * It imitates a few commands of the `kv` program (put, get, delete, scan, status and settings) with HTTP requests, one
  * command after the other, with the rights of the user. What they print goes into `printed`, which the page shows.
  *
- * `cluster.playground` is set if `kv play` has started the nodes for experiments. Only then can a command choose its
+ * `cluster.gateway` is set if `kv play` has started the nodes for experiments. Only then can a command choose its
  * node, and change settings without asking.
  */
 import type { Printed } from 'kv-wasm';
 import { controls } from 'virtual:controls';
 import { count } from '../state/format';
-import { accepted, call, send, through } from './api';
+import { ensureOk, getFrom, send, viaNodeHeader } from './api';
 import type { Cluster } from './cluster.svelte';
 import { numberOf, parse, valueOf, type Invocation } from './command-line';
 import { duration, preview } from './format';
-import { list, versionRead, type Answer, type Keyspace, type Listed, type Method } from './keys';
+import { list, versionFromRead, type Answer, type Keyspace, type Listed, type Listing, type Method } from './keys';
 import type { Report } from './recording';
 import type { Settings, Values } from './settings.svelte';
 
@@ -72,21 +72,21 @@ export class Shell {
     const node = this.#nodeOf(invocation);
     const method = METHODS[invocation.name];
 
-    if (method) await this.#access(method, invocation, node);
+    if (method) await this.#accessKey(method, invocation, node);
     else if (invocation.name === 'scan') await this.#scan(invocation, node);
     else if (invocation.name === 'status') await this.#status(node);
     else if (invocation.name === 'settings') await this.#showOrChangeSettings(invocation.operands, node);
-    else this.#output(controls.help);
+    else this.#printOutput(controls.help);
   }
 
   /** The node of `--addr`; empty for any. Only `kv play` passes requests on to a node of the user's choice. */
   #nodeOf({ options }: Invocation): string {
-    const { playground, latest } = this.cluster;
+    const { gateway, latest } = this.cluster;
     const name = options.get('addr');
     if (name === undefined) return '';
 
-    if (playground) {
-      if (Object.hasOwn(playground.nodes, name)) return name;
+    if (gateway) {
+      if (Object.hasOwn(gateway.nodes, name)) return name;
       throw new Error('here, --addr takes the name of a server, such as n2');
     }
     if (name === latest?.seen_by) return '';
@@ -94,10 +94,10 @@ export class Shell {
   }
 
   /** `kv put`, `kv get` or `kv delete`. */
-  async #access(method: Method, invocation: Invocation, node: string): Promise<void> {
+  async #accessKey(method: Method, invocation: Invocation, node: string): Promise<void> {
     const { keyspace, operands, options } = invocation;
     const [key, value] = operands.map((operand) => new TextEncoder().encode(operand));
-    const file = options.has('context') ? `${keyspace} ${options.get('context')}` : undefined;
+    const contextFile = options.has('context') ? `${keyspace} ${options.get('context')}` : undefined;
 
     const { response, answer } = await this.cluster.ask({
       method,
@@ -106,34 +106,34 @@ export class Shell {
       value,
       node,
       quorum: numberOf(invocation, 'quorum'),
-      headers: { ...conditionOf(invocation), ...this.#contextHeader(method, keyspace, file) },
+      headers: { ...conditionOf(invocation), ...this.#contextHeader(method, keyspace, contextFile) },
     });
 
     const context = response.headers.get('kv-context');
-    if (file && context) this.#contexts.set(file, context);
+    if (contextFile && context) this.#contexts.set(contextFile, context);
 
     if (method === 'GET') {
-      const { values } = await versionRead(keyspace, response);
+      const { values } = await versionFromRead(keyspace, response);
       this.#printValues(values.map(preview), keyspace, operands[0]!);
     } else {
-      await accepted(response);
+      await ensureOk(response);
     }
     this.#print('remark', remarkOf(answer, response));
   }
 
   /** The header that sends the contents of a `--context` file, if the request needs one. */
-  #contextHeader(method: Method, keyspace: Keyspace, file: string | undefined): Record<string, string> {
+  #contextHeader(method: Method, keyspace: Keyspace, contextFile: string | undefined): Record<string, string> {
     // A read of `eventual` only fills the file. In `causal`, reads send a context, too.
-    if (!file || (keyspace === 'eventual' && method === 'GET')) return {};
+    if (!contextFile || (keyspace === 'eventual' && method === 'GET')) return {};
 
     // The file is empty until an answer has filled it. A write to `eventual` without any context would replace all
     // values, but a client that has seen nothing must replace nothing. So it sends an empty context.
-    const context = this.#contexts.get(file) ?? (keyspace === 'eventual' ? controls.empty_context : undefined);
+    const context = this.#contexts.get(contextFile) ?? (keyspace === 'eventual' ? controls.empty_context : undefined);
     return context === undefined ? {} : { 'kv-context': context };
   }
 
   #printValues(values: string[], keyspace: Keyspace, key: string): void {
-    for (const value of values) this.#output(value);
+    for (const value of values) this.#printOutput(value);
 
     const quoted = JSON.stringify(key);
     if (values.length === 0) {
@@ -151,31 +151,18 @@ export class Shell {
     const limit = numberOf(invocation, 'limit') ?? Infinity;
     // One more key than is needed tells whether there are more.
     const wanted = Math.min(limit, (isCount ? COUNT_MAX : ROWS_MAX) + 1);
-
-    const found: Listed[] = [];
-    let cursor: string | null = null;
-    do {
-      const page = await list(keyspace, {
-        prefix: operands[0] ?? '',
-        cursor,
-        limit: wanted - found.length,
-        hasValues,
-        node,
-      });
-      found.push(...page.keys);
-      cursor = page.cursor;
-    } while (cursor !== null && found.length < wanted);
+    const found = await listUpTo(wanted, keyspace, { prefix: operands[0] ?? '', hasValues, node });
 
     if (isCount && found.length > COUNT_MAX) {
       throw new Error(`there are over ${count(COUNT_MAX, 'key')}. To count them all, use a terminal`);
     }
-    if (isCount) return this.#output(String(found.length));
+    if (isCount) return this.#printOutput(String(found.length));
 
     for (const { key, values } of found.slice(0, ROWS_MAX)) {
       if (hasValues) {
-        for (const value of values) this.#output(`${preview(key)}\t${preview(value)}`);
+        for (const value of values) this.#printOutput(`${preview(key)}\t${preview(value)}`);
       } else {
-        this.#output(preview(key));
+        this.#printOutput(preview(key));
       }
     }
     this.#print('remark', found.length > ROWS_MAX ? `only ${ROWS_MAX} keys are shown` : count(found.length, 'key'));
@@ -183,42 +170,42 @@ export class Shell {
 
   /** A short form of `kv status`. */
   async #status(node: string): Promise<void> {
-    const response = await accepted(await send('v1/cluster', { headers: through(node) }));
+    const response = await ensureOk(await send('v1/cluster', { headers: viaNodeHeader(node) }));
     const { seen_by, topology, diagnosis }: Report = await response.json();
 
-    this.#output(`node     ${seen_by}`);
-    this.#output(`cluster  ${count(topology.members.length, 'member')}, epoch ${topology.epoch}`);
-    this.#output(diagnosis.headline);
+    this.#printOutput(`node     ${seen_by}`);
+    this.#printOutput(`cluster  ${count(topology.members.length, 'member')}, epoch ${topology.epoch}`);
+    this.#printOutput(diagnosis.headline);
     for (const { summary, consequence } of diagnosis.findings.slice(0, ROWS_MAX)) {
-      this.#output(`- ${summary} ${consequence}`);
+      this.#printOutput(`- ${summary} ${consequence}`);
     }
   }
 
   /** `kv settings` prints all settings, `kv settings NAME` prints one, and pairs of a name and a value change them. */
   async #showOrChangeSettings(operands: string[], node: string): Promise<void> {
-    const { settings } = await call<{ settings: Setting[] }>('v1/settings', 'GET', undefined, through(node));
-    const named = (name: string) => {
+    const { settings } = await getFrom<{ settings: Setting[] }>(node, 'v1/settings');
+    const settingNamed = (name: string) => {
       const setting = settings.find((known) => known.name === name);
       if (!setting) throw new Error(`there is no setting "${name}"; kv settings lists them`);
       return setting;
     };
 
     if (operands.length < 2) {
-      const shown = operands.length === 0 ? settings : operands.map(named);
-      for (const setting of shown) this.#output(lineOf(setting));
+      const shown = operands.length === 0 ? settings : operands.map(settingNamed);
+      for (const setting of shown) this.#printOutput(lineOf(setting));
       return;
     }
 
     const values: Values = {};
     for (let index = 0; index < operands.length; index += 2) {
-      const { name, unit } = named(operands[index]!);
+      const { name, unit } = settingNamed(operands[index]!);
       const text = operands[index + 1];
       if (text === undefined) throw new Error(`${name} needs a value; nothing was changed`);
       values[name] = valueOf(name, unit, text);
     }
 
     // On a cluster that is not for experiments, a change is only proposed, and the user must confirm it.
-    if (this.cluster.playground) {
+    if (this.cluster.gateway) {
       await this.settings.apply(values, node);
       await this.#showChanged(values, node);
     } else {
@@ -231,13 +218,29 @@ export class Shell {
     for (const name of Object.keys(values)) await this.#showOrChangeSettings([name], node);
   }
 
-  #output(text: string): void {
+  #printOutput(text: string): void {
     for (const line of text.split('\n')) this.#print('output', line);
   }
 
   #print(kind: Printed['kind'], text: string): void {
     this.printed = [...this.printed, { kind, text }].slice(-LINES_MAX);
   }
+}
+
+/** Lists page after page, until it has `wanted` keys or the listing ends. */
+async function listUpTo(
+  wanted: number,
+  keyspace: Keyspace,
+  listing: Omit<Listing, 'cursor' | 'limit'>,
+): Promise<Listed[]> {
+  const found: Listed[] = [];
+  let cursor: string | null = null;
+  do {
+    const page = await list(keyspace, { ...listing, cursor, limit: wanted - found.length });
+    found.push(...page.keys);
+    cursor = page.cursor;
+  } while (cursor !== null && found.length < wanted);
+  return found;
 }
 
 /** The headers of `--if-absent` and `--if-match`. */

@@ -8,10 +8,9 @@
     tables: Table[];
     /** The key that is looked up in the filters. */
     key: string;
-    /** Follows another key. */
-    look: (key: string) => void;
+    followKey: (key: string) => void;
   }
-  const { tables, key, look }: Props = $props();
+  const { tables, key, followKey }: Props = $props();
 
   const VERDICTS: Record<Lookup, string> = {
     unknown: '',
@@ -25,7 +24,7 @@
 
 <label>
   Type a key
-  <KeyInput {key} {look} />
+  <KeyInput {key} {followKey} />
 </label>
 <div class="filters">
   {#each drawn as table (table.name)}

@@ -49,18 +49,18 @@
   /** Whether the reader may give commands here. A twin gets the same ones, and a challenge has its own moves. */
   const takesCommands = $derived(!isTwin && !figure.game);
 
-  const focus = (part: Omit<Focus, 'view'>) => run.focus(run.view, part);
+  const focus = (subject: Omit<Focus, 'view'>) => run.focus(run.view, subject);
   const focusOnNode = (node: number) => focus({ node });
-  const followKey = (typed: string) => figure.give(`show ${keyspace} ${quoted(typed)}`);
+  const followKey = (typed: string) => figure.runCommands(`show ${keyspace} ${quoted(typed)}`);
 
   /** Chooses the second node of a Merkle comparison, or whose heartbeats are shown. By default, the simulator picks. */
   function focusOnPeer(peer?: number) {
-    const { node } = run.part;
+    const { node } = run.viewSubject;
     focus(peer === undefined ? { node } : { node, peer });
   }
 </script>
 
-{#snippet chooser(label: string, nodes: number[], chosen: number, choose: (node: number) => void)}
+{#snippet nodeMenu(label: string, nodes: number[], chosen: number, choose: (node: number) => void)}
   <select aria-label={label} value={chosen} onchange={({ currentTarget }) => choose(Number(currentTarget.value))}>
     {#each nodes as node (node)}<option value={node}>{names[node]}</option>{/each}
   </select>
@@ -80,17 +80,17 @@
         chosen={run.choices['versions'] ?? []}
         choose={(rows) => figure.choose('versions', rows)} />
     {:else if diagram.kind === 'storage' && scene.text.filters}
-      <Bloom tables={diagram.data.tables} {key} look={followKey} />
+      <Bloom tables={diagram.data.tables} {key} {followKey} />
     {:else if diagram.kind === 'storage'}
       {@const node = names[diagram.data.node] ?? ''}
       <!-- Beside a stage of several servers, a lesson has its own buttons. -->
       {#if takesCommands && (figure.isFree || names.length === 1)}
         <StorageForm
           {node}
-          client={figure.isWhole ? undefined : (clients[0] ?? 'phone')}
+          client={figure.isWholeCluster ? undefined : (clients[0] ?? 'phone')}
           {keyspace}
           {key}
-          give={(...commands) => figure.give(...commands)} />
+          runCommands={(...commands) => figure.runCommands(...commands)} />
       {/if}
       <Storage storage={diagram.data} {key} {keyspace} />
     {:else if diagram.kind === 'ring'}
@@ -100,15 +100,15 @@
         {key}
         {keyspace}
         down={stopped}
-        isWhole={figure.isWhole}
-        look={takesCommands ? followKey : undefined} />
+        isWholeCluster={figure.isWholeCluster}
+        followKey={takesCommands ? followKey : undefined} />
     {:else if diagram.kind === 'merkle' && keyspace !== 'eventual'}
       <p>Merkle trees compare only eventual keys, and this key is {keyspace}.</p>
     {:else if diagram.kind === 'merkle'}
       <Merkle
         trees={diagram.data}
         {names}
-        open={(part) => focus({ node: run.part.node, peer: diagram.data.nodes[1], ...part })} />
+        open={(subject) => focus({ node: run.viewSubject.node, peer: diagram.data.nodes[1], ...subject })} />
     {:else if diagram.kind === 'leases'}
       <Leases leases={diagram.data} {clients} />
     {:else}
@@ -117,17 +117,17 @@
         {names}
         {states}
         offersBoth={figure.isInPlayground}
-        follow={focusOnPeer}
-        give={(command) => figure.give(command)} />
+        showTimersOf={focusOnPeer}
+        runCommand={(command) => figure.runCommands(command)} />
     {/if}
   </div>
   {#if !isTwin}
     <div class="controls">
       {#if offersNodes}
-        {@render chooser('Node', [...names.keys()], run.part.node, focusOnNode)}
+        {@render nodeMenu('Node', [...names.keys()], run.viewSubject.node, focusOnNode)}
       {/if}
       {#if diagram.kind === 'merkle' && diagram.data.peers.length > 1}
-        {@render chooser('Compared with', diagram.data.peers, diagram.data.nodes[1], focusOnPeer)}
+        {@render nodeMenu('Compared with', diagram.data.peers, diagram.data.nodes[1], focusOnPeer)}
       {/if}
     </div>
   {/if}

@@ -12,9 +12,9 @@
     names: string[];
     states: State[];
     /** Passes a command to the simulator. */
-    give: (command: string) => void;
+    runCommand: (command: string) => void;
   }
-  const { gossip, names, states, give }: Props = $props();
+  const { gossip, names, states, runCommand }: Props = $props();
 
   /** The chart has room for this many rounds from the start, so that its bars seldom move. */
   const ROUNDS_MIN = 5;
@@ -37,14 +37,18 @@
 
   const informed = $derived(new Map(gossip.informed.map((server) => [server.node, server])));
   /** The latest round in which a server has learned the news. */
-  const rounds = $derived(Math.max(0, ...gossip.informed.map(({ round }) => round)));
+  const latestRound = $derived(Math.max(0, ...gossip.informed.map(({ round }) => round)));
   /** How many servers know the news, or are running and can still learn it. */
-  const total = $derived(gossip.watchers.filter(({ node }) => states[node] === 'up' || informed.has(node)).length);
-  const bars = $derived(Array.from({ length: Math.max(ROUNDS_MIN, rounds) + 1 }, (_, round) => knowingAfter(round)));
+  const reachableCount = $derived(
+    gossip.watchers.filter(({ node }) => states[node] === 'up' || informed.has(node)).length,
+  );
+  const bars = $derived(
+    Array.from({ length: Math.max(ROUNDS_MIN, latestRound) + 1 }, (_, round) => knowingAfter(round)),
+  );
 
   /** How many servers know the news after a round. A round that is still to come has no bar. */
-  function knowingAfter(last: number): number {
-    return last > rounds ? 0 : gossip.informed.filter(({ round }) => round <= last).length;
+  function knowingAfter(lastRound: number): number {
+    return lastRound > latestRound ? 0 : gossip.informed.filter(({ round }) => round <= lastRound).length;
   }
 
   /** The place of a server, in percent. Standing a little off the grid keeps lines from covering each other. */
@@ -57,7 +61,7 @@
   }
 
   /** The attributes of a line that covers this percentage of the way from one server to another. */
-  function line(from: number, to: number, percent = 100) {
+  function lineBetween(from: number, to: number, percent = 100) {
     const start = placeOf(from);
     const end = placeOf(to);
     const x2 = start.x + ((end.x - start.x) * percent) / 100;
@@ -81,17 +85,17 @@
   }
 
   /** Uses the chosen tool on a running server. A server that is not running gets `power`, which undoes a crash. */
-  function press(node: number) {
+  function applyTool(node: number) {
     const command = states[node] === 'up' ? tool : 'power';
-    give(`${command} ${names[node]}`);
+    runCommand(`${command} ${names[node]}`);
   }
 
   /** The server under the pointer or the focus. */
-  let pointed = $state<number>();
+  let pointedServer = $state<number>();
   /** The servers through which the news has come to that server. Their lines stand out. */
-  const way = $derived.by(() => {
+  const routeOfNews = $derived.by(() => {
     const nodes = new Set<number>();
-    let node = pointed;
+    let node = pointedServer;
     while (node != null) {
       nodes.add(node);
       node = informed.get(node)?.from;
@@ -112,12 +116,12 @@
     <svg aria-hidden="true">
       {#each gossip.informed as { node, from, round } (node)}
         {#if from != null}<line
-            class:latest={round === rounds && informed.size < total}
-            class:way={way.has(node)}
-            {...line(from, node)} />{/if}
+            class:latest={round === latestRound && informed.size < reachableCount}
+            class:way={routeOfNews.has(node)}
+            {...lineBetween(from, node)} />{/if}
       {/each}
       {#each gossip.tellings as { number, from, to, percent } (number)}
-        <line class="telling" {...line(from, to, percent)} />
+        <line class="telling" {...lineBetween(from, to, percent)} />
       {/each}
     </svg>
     {#each gossip.watchers as { node } (node)}
@@ -132,11 +136,11 @@
         style:--age={(round ?? 0) / (bars.length - 1)}
         title={describe(node)}
         aria-label={describe(node)}
-        onpointerenter={() => (pointed = node)}
-        onpointerleave={() => (pointed = undefined)}
-        onfocus={() => (pointed = node)}
-        onblur={() => (pointed = undefined)}
-        onclick={() => press(node)}>
+        onpointerenter={() => (pointedServer = node)}
+        onpointerleave={() => (pointedServer = undefined)}
+        onfocus={() => (pointedServer = node)}
+        onblur={() => (pointedServer = undefined)}
+        onclick={() => applyTool(node)}>
         {labelOf(node, round)}
       </button>
     {/each}
@@ -144,14 +148,15 @@
 
   <div class="chart">
     <div>
-      <b class="headline">{informed.size} of {total}</b>
-      servers know{rounds > 0 ? `, after ${count(rounds, 'round')}` : ''}
+      <b class="headline">{informed.size} of {reachableCount}</b>
+      servers know{latestRound > 0 ? `, after ${count(latestRound, 'round')}` : ''}
     </div>
     <ol aria-label="Servers that know after each round">
       {#each bars as knowing, round (round)}
         <li style:--age={round / (bars.length - 1)}>
           <b>{knowing || ''}</b>
-          <i class:origin={round === 0} style:height="calc(var(--tallest) * {knowing / Math.max(1, total)})"></i>
+          <i class:origin={round === 0} style:height="calc(var(--tallest) * {knowing / Math.max(1, reachableCount)})"
+          ></i>
           <span>{bars.length <= LABELLED_BARS_MAX || round === 0 ? 'round ' : ''}{round}</span>
         </li>
       {/each}

@@ -12,10 +12,10 @@
     /** Whether the reader can choose the picture. Otherwise, the size of the cluster decides. */
     offersBoth: boolean;
     /** Shows the timers for a server or, without one, for the latest that has failed. */
-    follow: (node?: number) => void;
-    give: (command: string) => void;
+    showTimersOf: (node?: number) => void;
+    runCommand: (command: string) => void;
   }
-  const { gossip, names, states, offersBoth, follow, give }: Props = $props();
+  const { gossip, names, states, offersBoth, showTimersOf, runCommand }: Props = $props();
 
   const PICTURES = ['Timers', 'News'] as const;
   let chosen = $state<(typeof PICTURES)[number]>();
@@ -29,7 +29,7 @@
     lastTroubled = gossip.troubled;
     if (gossip.troubled == null) return;
 
-    if (gossip.subject !== gossip.troubled) follow();
+    if (gossip.subject !== gossip.troubled) showTimersOf();
     if (offersBoth && states[gossip.troubled] === 'frozen') chosen = 'Timers';
   });
 </script>
@@ -41,8 +41,8 @@
     {/each}
   </div>
 {/if}
-{#if picture === 'News'}<Epidemic {gossip} {names} {states} {give} />
-{:else}<Timers {gossip} {names} {states} {follow} />{/if}
+{#if picture === 'News'}<Epidemic {gossip} {names} {states} {runCommand} />
+{:else}<Timers {gossip} {names} {states} {showTimersOf} />{/if}
 
 <style>
   div {

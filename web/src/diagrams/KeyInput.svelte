@@ -3,17 +3,16 @@
   interface Props {
     /** The key that the view follows now. */
     key: string;
-    /** Follows another key. */
-    look: (key: string) => void;
+    followKey: (key: string) => void;
   }
-  const { key, look }: Props = $props();
+  const { key, followKey }: Props = $props();
 
   /** The text while the reader is typing. `key` follows a moment later, and must not replace it. */
   let typed = $state<string | null>(null);
 
-  function type(text: string) {
+  function onType(text: string) {
     typed = text;
-    if (text) look(text);
+    if (text) followKey(text);
   }
 </script>
 
@@ -23,4 +22,4 @@
   spellcheck="false"
   value={typed ?? key}
   onblur={() => (typed = null)}
-  oninput={({ currentTarget }) => type(currentTarget.value)} />
+  oninput={({ currentTarget }) => onType(currentTarget.value)} />

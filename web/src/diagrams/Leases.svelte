@@ -13,25 +13,25 @@
   /** A write is refused if its fencing token is too low, and stale if it is accepted after one with a higher token. */
   const ICONS = { saved: 'check', refused: 'ban', stale: 'zap' } as const;
   /** The time line shows at least this many milliseconds, and at most this many of the past. */
-  const SPAN_MIN = 10_000;
-  const SPAN_MAX = 30_000;
+  const AXIS_MIN_MS = 10_000;
+  const PAST_MAX_MS = 30_000;
   /** The free room after the present, as a share of the past that is shown. */
   const HEADROOM = 0.06;
   /** A bar has its label only if it is wider than this, in percent. */
   const LABEL_WIDTH = 16;
 
-  const start = $derived(Math.max(0, leases.now - SPAN_MAX));
+  const axisStartMs = $derived(Math.max(0, leases.now - PAST_MAX_MS));
   // This is `now + HEADROOM * (now - start)`: the present, plus the free room.
-  const end = $derived(Math.max(SPAN_MIN, (1 + HEADROOM) * leases.now - HEADROOM * start));
+  const axisEndMs = $derived(Math.max(AXIS_MIN_MS, (1 + HEADROOM) * leases.now - HEADROOM * axisStartMs));
 
   /** The place of a moment on the time line, in percent. */
-  const at = (time: number) => Math.max(0, (100 * (time - start)) / (end - start));
+  const percentAt = (time: number) => Math.max(0, (100 * (time - axisStartMs)) / (axisEndMs - axisStartMs));
 </script>
 
 {#snippet spans(kind: string, all: Span[] = [])}
   {#each all as [from, to], index (index)}
-    {@const width = at(to) - at(from)}
-    <span class="span {kind}" style:left="{at(from)}%" style:width="{width}%">
+    {@const width = percentAt(to) - percentAt(from)}
+    <span class="span {kind}" style:left="{percentAt(from)}%" style:width="{width}%">
       {width > LABEL_WIDTH && kind !== 'believed' ? kind : ''}
     </span>
   {/each}
@@ -40,13 +40,13 @@
 <div class="lanes">
   {#each clients as name, index (name)}
     {@const lane = leases.lanes[index]}
-    {@const visibleWrites = lane?.writes.filter(([time]) => time >= start) ?? []}
+    {@const visibleWrites = lane?.writes.filter(([time]) => time >= axisStartMs) ?? []}
     <b>{name}</b>
     <div class="lane">
       {@render spans('believed', lane?.believed)}{@render spans('lease', lane?.leased)}
       {@render spans('frozen', lane?.frozen)}
       {#each visibleWrites as [time, result], index (index)}
-        <span class="write {result}" style:left="{at(time)}%" role="img" aria-label="{result} write">
+        <span class="write {result}" style:left="{percentAt(time)}%" role="img" aria-label="{result} write">
           <Icon name={ICONS[result]} />
         </span>
       {/each}

@@ -20,6 +20,7 @@
 
   /** The root of the site. While the book is built, there is no document to ask, and the diagram is in a chapter. */
   const site = import.meta.env.SSR ? '../' : root();
+  const DEPTH = { partitions: 0, buckets: 1 };
   const LEVELS = ['partition', 'bucket'];
   /** In percent of a tree's width: its middle, and the distance between two branches. */
   const MIDDLE = 50;
@@ -29,7 +30,7 @@
   const summary = $derived(
     trees.levels.map(({ count: [all, different] }, depth) => `${different || 'none'} of ${all} ${LEVELS[depth]}s`),
   );
-  const doKeysDiffer = $derived(trees.keys.some(([, own, other]) => own !== other));
+  const doKeysDiffer = $derived(trees.keys.some(([, onFirst, onSecond]) => onFirst !== onSecond));
 
   /** The middle of a branch, in percent of the tree's width. The branches of a level are centred. */
   function branchX(depth: number, place: number): number {
@@ -47,11 +48,11 @@
   }
 
   /** The path of a curve from a parent down to a child, in a box that is 10 high. */
-  const edge = (from: number, to: number) => `M${from} 0C${from} 6 ${to} 4 ${to} 10`;
+  const curveBetween = (from: number, to: number) => `M${from} 0C${from} 6 ${to} 4 ${to} 10`;
 
   function openBranch(depth: number, number: number) {
-    if (depth === 0) open({ partition: number });
-    else open({ partition: trees.levels[0]!.open, bucket: number });
+    if (depth === DEPTH.partitions) open({ partition: number });
+    else open({ partition: trees.levels[DEPTH.partitions]!.open, bucket: number });
   }
 
   /** Which copy of the key in `trees.contest` wins, and why. */
@@ -82,11 +83,11 @@
         <b class="root"><Swatch {node} />{names[node]}</b>
         {#each trees.levels as level, depth (depth)}
           <svg viewBox="0 0 100 10" preserveAspectRatio="none" aria-hidden="true">
-            {#each level.branches as [number, own, other], place (number)}
+            {#each level.branches as [number, onFirst, onSecond], place (number)}
               <path
-                class:differs={own !== other}
+                class:differs={onFirst !== onSecond}
                 class:open={number === level.open}
-                d={edge(openBranchX(depth - 1), branchX(depth, place))} />
+                d={curveBetween(openBranchX(depth - 1), branchX(depth, place))} />
             {/each}
           </svg>
           <div class="level">
@@ -105,7 +106,7 @@
           </div>
         {/each}
         <svg viewBox="0 0 100 10" preserveAspectRatio="none" aria-hidden="true">
-          <path class="open" class:differs={doKeysDiffer} d={edge(openBranchX(1), MIDDLE)} />
+          <path class="open" class:differs={doKeysDiffer} d={curveBetween(openBranchX(DEPTH.buckets), MIDDLE)} />
         </svg>
         <ul>
           {#each trees.keys as [key, ...values], row (row)}

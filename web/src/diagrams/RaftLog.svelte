@@ -21,6 +21,10 @@
 
   /** The fewest columns, so that cells keep their size while a log is short. */
   const COLUMNS_MIN = 4;
+  const LABEL_MAX = 7;
+  const SHORTENED_LENGTH = 5;
+  /** A narrow column has room for two digits. */
+  const NARROW_INDEX_MAX = 99;
 
   const cells = $derived(log.rows.flatMap((row) => row.cells).filter(({ index }) => index >= log.first));
   const lastFolded = $derived(log.first - 1);
@@ -31,21 +35,21 @@
   /** Whether the legend must explain the label "clock". In a cell that `matters`, that word is a client's value. */
   const hasClockEntry = $derived(cells.some((cell) => cell.label === 'clock' && !cell.matters));
 
-  const shortened = (label: string) => (label.length > 7 ? `${label.slice(0, 5)}…` : label);
+  const shortened = (label: string) => (label.length > LABEL_MAX ? `${label.slice(0, SHORTENED_LENGTH)}…` : label);
   const isLost = (label: string | undefined) => label !== undefined && log.lost.includes(label);
 
   /** Whether a mark belongs in the column of an index. A mark among the folded entries is shown at their cell. */
-  function isAt(mark: number | undefined, index: number): boolean {
+  function isMarkInColumn(mark: number | undefined, index: number): boolean {
     return mark !== undefined && Math.max(mark, lastFolded) === index;
   }
 </script>
 
 {#snippet marks({ commit, progress }: LogRow, index: number)}
   {@const [match, next] = progress ?? []}
-  {#if isAt(commit, index)}<i class="commit" role="img" aria-label="commitIndex {commit}"></i>{/if}
+  {#if isMarkInColumn(commit, index)}<i class="commit" role="img" aria-label="commitIndex {commit}"></i>{/if}
   <span class="progress">
-    {#if isAt(match, index)}<i class="match" role="img" aria-label="matchIndex {match}"></i>{/if}
-    {#if isAt(next, index)}<i class="next" role="img" aria-label="nextIndex {next}"></i>{/if}
+    {#if isMarkInColumn(match, index)}<i class="match" role="img" aria-label="matchIndex {match}"></i>{/if}
+    {#if isMarkInColumn(next, index)}<i class="next" role="img" aria-label="nextIndex {next}"></i>{/if}
   </span>
 {/snippet}
 
@@ -76,7 +80,9 @@
         {#if lastFolded > 0}<th scope="col" class="narrow" aria-label="up to {lastFolded}">…</th>{/if}
         {#each indices as index, column (column)}
           {@const isNarrow = columns > COLUMNS_MIN && index > lastIndex}
-          <th scope="col" class:narrow={isNarrow}><span class:unseen={isNarrow && index > 99}>{index}</span></th>
+          <th scope="col" class:narrow={isNarrow}>
+            <span class:unseen={isNarrow && index > NARROW_INDEX_MAX}>{index}</span>
+          </th>
         {/each}
       </tr>
     </thead>

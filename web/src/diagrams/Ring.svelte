@@ -7,7 +7,7 @@
   import type { Ring } from 'kv-wasm';
   import { colourOf } from '../stage/scenery';
   import { count, fitted } from '../state/format';
-  import { homeOf, walkOf } from './ring';
+  import { arcOfKey, walkOf } from './ring';
   import KeyInput from './KeyInput.svelte';
   import RingDisc from './RingDisc.svelte';
   import RingLoads from './RingLoads.svelte';
@@ -21,11 +21,10 @@
     /** For each server, whether it is stopped. */
     down: boolean[];
     /** Whether the whole cluster is shown beside the ring. The ring then has little room, and stays after a change. */
-    isWhole: boolean;
-    /** Follows another key. */
-    look?: ((key: string) => void) | undefined;
+    isWholeCluster: boolean;
+    followKey?: ((key: string) => void) | undefined;
   }
-  const { ring, names, key, keyspace, down, isWhole, look }: Props = $props();
+  const { ring, names, key, keyspace, down, isWholeCluster, followKey }: Props = $props();
 
   /** With more shards than this, only the shard of the followed key is listed. */
   const SHARDS_MAX = 4;
@@ -37,22 +36,24 @@
   const isPartitioned = $derived(keyspace === 'eventual');
   /** What an arc of the ring stands for. */
   const arcNoun = $derived(isPartitioned ? 'partition' : 'shard');
-  /** The index of the arc in which the key lies, or -1. */
-  const home = $derived(key ? homeOf(ring) : -1);
+  /** The index of the arc in which the key lies, or -1 without a key. */
+  const keyArc = $derived(key ? arcOfKey(ring) : -1);
   const walk = $derived(key && isPartitioned ? walkOf(ring) : []);
-  const owners = $derived((ring.arcs[home]?.owners ?? []).map((node) => names[node]).join(', '));
-  const label = $derived(key ? `${key} is in ${arcNoun} ${home}, on ${owners}` : count(ring.arcs.length, arcNoun));
+  const ownerNames = $derived((ring.arcs[keyArc]?.owners ?? []).map((node) => names[node]).join(', '));
+  const label = $derived(
+    key ? `${key} is in ${arcNoun} ${keyArc}, on ${ownerNames}` : count(ring.arcs.length, arcNoun),
+  );
 
-  const shards = $derived([...ring.arcs.keys()].filter((shard) => ring.arcs.length <= SHARDS_MAX || shard === home));
+  const shards = $derived([...ring.arcs.keys()].filter((shard) => ring.arcs.length <= SHARDS_MAX || shard === keyArc));
   /** `modulo_percent` is the share of keys that would have moved without a ring. Null until the members change. */
   const haveMembersChanged = $derived(ring.modulo_percent != null);
-  const hasLoadsBeside = $derived(isPartitioned && !isWhole && (!key || haveMembersChanged));
+  const hasLoadsBeside = $derived(isPartitioned && !isWholeCluster && (!key || haveMembersChanged));
 
   /** What a shard holds, in words. Real nodes do not report how many keys that is. */
   function contentsOf(shard: number): string {
     const keys = ring.keys > 0 ? count(ring.arcs[shard]!.keys, 'key') : '';
-    const followed = shard === home ? `with “${fitted(key, KEY_ROOM)}”` : '';
-    return [keys, followed].filter(Boolean).join(', ');
+    const keyRemark = shard === keyArc ? `with “${fitted(key, KEY_ROOM)}”` : '';
+    return [keys, keyRemark].filter(Boolean).join(', ');
   }
 </script>
 
@@ -60,7 +61,7 @@
   <b class="server-name" class:down={down[node]} style:--colour={colourOf(node)}>{names[node]}</b>
 {/snippet}
 
-<div class="ring" class:compact={isWhole}>
+<div class="ring" class:compact={isWholeCluster}>
   <RingDisc
     {ring}
     {names}
@@ -68,11 +69,11 @@
     {isPartitioned}
     {walk}
     hasKey={key !== ''}
-    showsMoves={!isWhole || ring.moving}
+    showsMoves={!isWholeCluster || ring.moving}
     {label}>
     {#if key}
       <b class="key">{fitted(key, KEY_ROOM)}</b>
-      {#if ring.hash}<code>hash {ring.hash}…</code>{:else}{arcNoun} {home}{/if}
+      {#if ring.hash}<code>hash {ring.hash}…</code>{:else}{arcNoun} {keyArc}{/if}
     {:else if ring.givers > 0}
       <!-- `givers` counts the servers that have given up partitions in the latest change. -->
       <b class="large">{ring.moved_keys}</b>
@@ -85,10 +86,10 @@
   </RingDisc>
 
   <div class="beside">
-    {#if look && (key || isWhole)}
+    {#if followKey && (key || isWholeCluster)}
       <label>
         Type a key
-        <KeyInput {key} {look} />
+        <KeyInput {key} {followKey} />
       </label>
     {/if}
     {#if walk.length > 0}
@@ -97,7 +98,7 @@
           <li>
             <b class="step">{step + 1}</b>
             {@render server(node)}
-            {#if !isWhole}{step === 0 ? 'has the arc of the key' : 'is the next different server'}{/if}
+            {#if !isWholeCluster}{step === 0 ? 'has the arc of the key' : 'is the next different server'}{/if}
           </li>
         {/each}
       </ol>
@@ -119,7 +120,7 @@
     {#if hasLoadsBeside}<RingLoads {ring} {names} />{/if}
   </div>
   <!-- The stage of a whole cluster counts the keys itself, so the bars only add something after a change. -->
-  {#if isWhole && haveMembersChanged}<div class="below"><RingLoads {ring} {names} /></div>{/if}
+  {#if isWholeCluster && haveMembersChanged}<div class="below"><RingLoads {ring} {names} /></div>{/if}
 </div>
 
 <style>

@@ -7,7 +7,17 @@
   import type { Ring, RingArc } from 'kv-wasm';
   import type { Snippet } from 'svelte';
   import { colourOf } from '../stage/scenery';
-  import { badgePositions, CENTRE, curve, degreesOf, FULL_CIRCLE, homeOf, middleOf, pointAt, type Stop } from './ring';
+  import {
+    badgePositions,
+    CENTRE,
+    curve,
+    degreesOf,
+    FULL_CIRCLE,
+    arcOfKey,
+    middleOf,
+    pointAt,
+    type Stop,
+  } from './ring';
 
   interface Props {
     ring: Ring;
@@ -27,13 +37,13 @@
   const { ring, names, down, label, isPartitioned, hasKey, walk, showsMoves, children }: Props = $props();
 
   /** In percent of the picture: the radius of the band's middle, its width, and how far an arc is lifted out. */
-  const RADIUS = 35;
-  const WIDTH = 12;
+  const BAND_RADIUS = 35;
+  const BAND_WIDTH = 12;
   const LIFT = 4;
   /** The radius of the arrow that shows the walk, outside the band. */
   const WALK_RADIUS = 46;
   /** The y at which the hand that points at the key touches the band, before the hand is rotated. */
-  const HAND_TIP = CENTRE - RADIUS + WIDTH / 2;
+  const HAND_TIP = CENTRE - BAND_RADIUS + BAND_WIDTH / 2;
 
   /** The most that is left free at each end of an arc. Like all positions on the ring, in 4,096ths of the circle. */
   const INSET_MAX = 7;
@@ -49,7 +59,7 @@
   const BADGES_MAX = 9;
 
   /** The index of the arc in which the key lies, or -1. */
-  const home = $derived(hasKey ? homeOf(ring) : -1);
+  const keyArc = $derived(hasKey ? arcOfKey(ring) : -1);
   const badges = $derived(badgePositions(ring, walk.slice(0, BADGES_MAX)));
   const isLifted = (arc: RingArc) => showsMoves && arc.taken_from != null;
   const hasLifted = $derived(ring.arcs.some(isLifted));
@@ -58,17 +68,17 @@
   /** Whether an arc has its full colour. If a key or a move is shown, the arcs that have no part in it fade. */
   function hasFullColour(arc: RingArc, index: number): boolean {
     if (!hasLifted && !hasKey) return true;
-    return isLifted(arc) || index === home || walk.some((stop) => stop.arc === index);
+    return isLifted(arc) || index === keyArc || walk.some((stop) => stop.arc === index);
   }
 
   /** The SVG path of an arc. It is a little shorter than its span, which leaves a gap to its neighbours. */
-  function band({ span: [from, to] }: RingArc): string {
+  function pathOf({ span: [from, to] }: RingArc): string {
     const inset = Math.min(INSET_MAX, (to - from) / 10);
-    return curve(from + inset, to - inset, RADIUS);
+    return curve(from + inset, to - inset, BAND_RADIUS);
   }
 
   /** The CSS translation that moves a lifted arc away from the centre. */
-  function lift(arc: RingArc): string | undefined {
+  function liftOffsetOf(arc: RingArc): string | undefined {
     if (!isLifted(arc)) return undefined;
     const { x, y } = pointAt(middleOf(arc), LIFT);
     return `${x - CENTRE}px ${y - CENTRE}px`;
@@ -78,7 +88,7 @@
    * The rotation of an arc's label. On a narrow arc, it lies along the radius. Otherwise, the name of a server stays
    * level, and the longer name of a shard lies along its arc. `% 180` keeps the text from being upside down.
    */
-  function tilt(arc: RingArc): string | undefined {
+  function labelRotationOf(arc: RingArc): string | undefined {
     const degrees = degreesOf(middleOf(arc));
     if (ring.arcs.length > WIDE_ARCS_MAX) return `${(degrees % 180) - 90}deg`;
     return isPartitioned ? undefined : `${((degrees + 90) % 180) - 90}deg`;
@@ -99,10 +109,10 @@
         class:faint={!hasFullColour(arc, index)}
         class:down={isPartitioned && down[node]}
         class:lifted={isLifted(arc)}
-        d={band(arc)}
-        stroke-width={WIDTH}
+        d={pathOf(arc)}
+        stroke-width={BAND_WIDTH}
         style:stroke={isPartitioned ? colourOf(node) : 'var(--slate)'}
-        style:translate={lift(arc)}>
+        style:translate={liftOffsetOf(arc)}>
         <title>
           {isPartitioned ? 'partition' : 'shard'}
           {index}: {arc.owners.map((owner) => names[owner]).join(', ')}
@@ -122,12 +132,12 @@
     {/if}
   </svg>
   {#each labelledArcs as arc, index (index)}
-    {@const { x, y } = pointAt(middleOf(arc), RADIUS + (isLifted(arc) ? LIFT : 0))}
+    {@const { x, y } = pointAt(middleOf(arc), BAND_RADIUS + (isLifted(arc) ? LIFT : 0))}
     {@const isDown = isPartitioned && down[arc.owners[0] ?? 0]}
     <small
       class:strong={hasFullColour(arc, index) && !isDown}
       class:down={isDown}
-      style:rotate={tilt(arc)}
+      style:rotate={labelRotationOf(arc)}
       style:left="{x}%"
       style:top="{y}%"
       aria-hidden="true">

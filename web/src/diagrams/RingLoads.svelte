@@ -12,7 +12,7 @@
   const sorted = $derived(ring.loads.toSorted((one, other) => other.keys - one.keys));
   const showsExtremes = $derived(ring.loads.length > BARS_MAX);
   const loads = $derived(showsExtremes ? [sorted[0]!, sorted.at(-1)!] : ring.loads);
-  const longest = $derived(Math.max(1, ...loads.flatMap(({ keys, before }) => [keys, before ?? 0])));
+  const mostKeys = $derived(Math.max(1, ...loads.flatMap(({ keys, before }) => [keys, before ?? 0])));
   const differs = (keys: number, before: number | undefined) => before != null && before !== keys;
   const hasChanged = $derived(loads.some(({ keys, before }) => differs(keys, before)));
   const movedPercent = $derived(Math.floor((100 * ring.moved_keys) / Math.max(1, ring.keys)));
@@ -27,8 +27,8 @@
       <tr style:--colour={colourOf(node)}>
         <th scope="row">{names[node]}</th>
         <td class="bar">
-          {#if before}<i class="before" style:width="{(100 * before) / longest}%"></i>{/if}
-          <i style:width="{(100 * keys) / longest}%"></i>
+          {#if before}<i class="before" style:width="{(100 * before) / mostKeys}%"></i>{/if}
+          <i style:width="{(100 * keys) / mostKeys}%"></i>
         </td>
         <td>
           {#if differs(keys, before)}<span>{before} →</span>{/if} <b>{keys}</b>

@@ -15,8 +15,7 @@
   }
   const { diagram, names, clients, title }: Props = $props();
 
-  /** The height of the names above the lanes. */
-  const HEAD = 24;
+  const NAMES_HEIGHT = 24;
   /**
    * The label of a message: the room that it takes, its horizontal distance from the end of its arrow, and how far it
    * stands above that arrow.
@@ -31,12 +30,12 @@
   let svg: SVGSVGElement | undefined = $state();
   const layout = $derived(layOut(diagram, clients.length));
   const height = $derived(layout.height);
-  // The names above the lanes, from left to right. These are not the labels of messages.
-  const labels = $derived([...clients, ...diagram.nodes.map((node) => names[node])]);
-  const start = $derived(layout.times[0]?.at ?? 0);
+
+  const laneNames = $derived([...clients, ...diagram.nodes.map((node) => names[node])]);
+  const startMicros = $derived(layout.times[0]?.at ?? 0);
 
   const degreesOf = ({ x1, y1, x2, y2 }: Line) => (Math.atan2(y2 - y1, x2 - x1) * 180) / Math.PI;
-  const millisecondsAt = (micros: number) => Math.round((micros - start) / 1_000).toLocaleString('en');
+  const millisecondsAt = (micros: number) => Math.round((micros - startMicros) / 1_000).toLocaleString('en');
 
   /**
    * Whether a line gets a label. Several messages with the same text share one if they set out together, or if their
@@ -44,7 +43,7 @@
    */
   function hasLabel(line: Line): boolean {
     const sharesLabel = (other: Line) =>
-      other.word.text === line.word.text && (setOutTogether(other, line) || doLabelsMeet(other, line));
+      other.word.text === line.word.text && (setOutTogether(other, line) || doLabelsOverlap(other, line));
     // A line shares its label with itself too, so the search always finds one.
     return layout.lines.find(sharesLabel) === line;
   }
@@ -55,14 +54,14 @@
     return one.x1 === other.x1 && one.y1 === other.y1 && goesLeft(one) === goesLeft(other);
   }
 
-  function doLabelsMeet(one: Line, other: Line): boolean {
-    const a = labelOf(one);
-    const b = labelOf(other);
+  function doLabelsOverlap(one: Line, other: Line): boolean {
+    const a = labelPositionOf(one);
+    const b = labelPositionOf(other);
     return Math.abs(a.x - b.x) < LABEL.width && Math.abs(a.y - b.y) < LABEL.height;
   }
 
   /** A label stands near the end of its arrow, where arrows from one node have parted. */
-  function labelOf({ x1, y1, x2, y2, lost }: Line) {
+  function labelPositionOf({ x1, y1, x2, y2, lost }: Line) {
     // How far along the line the label stands, from 0 at its start to 1 at its end. It is never before the middle.
     const share = lost ? 0.5 : Math.max(0.5, 1 - LABEL.fromEnd / Math.abs(x2 - x1));
     return { x: x1 + (x2 - x1) * share, y: y1 + (y2 - y1) * share - LABEL.above };
@@ -73,20 +72,24 @@
 
     // On the page, the names are in a picture of their own, which does not scroll. The main picture draws them too, but
     // above its view box. So the box grows while the picture is saved.
-    svg.setAttribute('viewBox', `0 ${-HEAD} ${WIDTH} ${height + HEAD}`);
+    svg.setAttribute('viewBox', `0 ${-NAMES_HEIGHT} ${WIDTH} ${height + NAMES_HEIGHT}`);
     download(title, 'svg', standaloneSvg(svg));
     svg.setAttribute('viewBox', `0 0 ${WIDTH} ${height}`);
   }
 </script>
 
-{#snippet heads()}
-  {#each labels as label, lane (lane)}<text class="name" x={layout.lanes[lane]} y={-HEAD / 2}>{label}</text>{/each}
+{#snippet namesAboveLanes()}
+  {#each laneNames as name, lane (lane)}<text class="name" x={layout.lanes[lane]} y={-NAMES_HEIGHT / 2}>
+      {name}
+    </text>{/each}
 {/snippet}
 
 {#if layout.lines.length === 0}
   <p>Requests and their messages will appear here, from top to bottom.</p>
 {:else}
-  <svg class="heads" viewBox="0 {-HEAD} {WIDTH} {HEAD}" aria-hidden="true">{@render heads()}</svg>
+  <svg class="heads" viewBox="0 {-NAMES_HEIGHT} {WIDTH} {NAMES_HEIGHT}" aria-hidden="true">
+    {@render namesAboveLanes()}
+  </svg>
   <!-- svelte-ignore a11y_no_noninteractive_tabindex (it scrolls) -->
   <div tabindex="0" role="group" aria-label="Requests and messages">
     <svg
@@ -94,8 +97,8 @@
       role="img"
       aria-label={layout.lines.map(({ word }) => word.text).join(', ')}
       bind:this={svg}>
-      <rect class="ground" y={-HEAD} width={WIDTH} height={height + HEAD} />
-      {@render heads()}
+      <rect class="ground" y={-NAMES_HEIGHT} width={WIDTH} height={height + NAMES_HEIGHT} />
+      {@render namesAboveLanes()}
       {#each layout.bands as { x1, x2, y1, y2, label }, index (index)}
         {@const isOfOneNode = x1 === x2}
         {@const half = isOfOneNode ? NODE_BAND_HALF : 0}
@@ -113,7 +116,7 @@
           <path
             d={line.lost ? CROSS : ARROWHEAD}
             transform="translate({line.x2} {line.y2}) rotate({degreesOf(line)})" />
-          {#if hasLabel(line)}<text {...labelOf(line)}>{line.word.text}</text>{/if}
+          {#if hasLabel(line)}<text {...labelPositionOf(line)}>{line.word.text}</text>{/if}
         </g>
       {/each}
     </svg>

@@ -23,33 +23,33 @@
   // `memory` is the memtable, and is absent while the node has no power.
   const { memory, log, tables } = $derived(storage);
   /** The tables that are drawn, from new to old. Of many tables, those that do not matter to the key are left out. */
-  const listed = $derived(tables.filter(({ entries }) => entries));
+  const drawnTables = $derived(tables.filter(({ entries }) => entries));
   const tableBytes = $derived(tables.reduce((sum, { bytes }) => sum + bytes, 0));
   /** The way of a read of the followed key, if one is shown. */
   const trail = $derived.by(() => {
     if (!memory || !key || !storage.shows_read) return null;
-    const lookups = listed.map(({ lookup }) => lookup);
+    const lookups = drawnTables.map(({ lookup }) => lookup);
     return trailOf(memory.has_key, lookups);
   });
   /** Whether a drawn entry has been replaced by a newer one, so that the legend must explain its look. */
   const hasReplaced = $derived.by(() => {
-    const lists = [log, ...listed.map(({ entries }) => entries)];
+    const lists = [log, ...drawnTables.map(({ entries }) => entries)];
     return lists.some((entries) => entries?.rows.some((row) => row.is_replaced));
   });
   /** The text that the box of the commit log shows if it has no entries to list. */
-  const ifLogIsEmpty = $derived(
+  const emptyLogText = $derived(
     keyspace === 'strong' ? 'Strong writes are here as entries of the Raft log.' : 'No new writes.',
   );
 
-  /** The word that compares the age of a listed table with that of the others. */
-  function age(place: number): string {
-    if (listed.length < 2) return 'disk';
+  /** The word that compares the age of a drawn table with that of the others. */
+  function ageLabelOf(place: number): string {
+    if (drawnTables.length < 2) return 'disk';
     if (place === 0) return 'newest';
-    return place === listed.length - 1 ? 'oldest' : 'older';
+    return place === drawnTables.length - 1 ? 'oldest' : 'older';
   }
 </script>
 
-{#snippet rows(entries: Entries, ifEmpty: string, stop?: Stop)}
+{#snippet rows(entries: Entries, emptyText: string, stop?: Stop)}
   <ul class:long={entries.rows.length > COLUMN_ROWS}>
     {#if entries.has_earlier}<li class="more" aria-label="earlier entries">⋯</li>{/if}
     {#each entries.rows as entry, place (place)}
@@ -65,12 +65,12 @@
           {entry.value ?? 'deleted'}
         </svelte:element>
       </li>
-    {:else}<li class="empty">{ifEmpty}</li>{/each}
+    {:else}<li class="empty">{emptyText}</li>{/each}
     {#if entries.has_later}<li class="more" aria-label="later entries">⋯</li>{/if}
   </ul>
 {/snippet}
 
-{#snippet step(stop?: Stop)}
+{#snippet stopCaption(stop?: Stop)}
   <div class="stop" class:passed={stop?.number}>
     {#if stop?.number}<b>{stop.number}</b>{/if}
     {stop?.text}
@@ -82,31 +82,31 @@
     <div class="box" role="group" aria-label="Commit log">
       <h2>Commit log</h2>
       <small>disk, {memory?.unsynced_bytes ? 'not synced' : 'by arrival'}</small>
-      {@render rows(log, ifLogIsEmpty)}
+      {@render rows(log, emptyLogText)}
     </div>
-    {@render step()}
+    {@render stopCaption()}
   </div>
   <div class="part">
     <div class="box memory" class:erased={!memory} role="group" aria-label="Memtable">
       <h2>Memtable</h2>
       <small>memory, sorted</small>
       {#if memory}
-        {@const ifEmpty = memory.percent_full > 1 ? 'Only kv’s own records.' : 'No new writes.'}
-        {@render rows(memory.entries, ifEmpty, trail?.memtable)}
+        {@const emptyText = memory.percent_full > 1 ? 'Only kv’s own records.' : 'No new writes.'}
+        {@render rows(memory.entries, emptyText, trail?.memtable)}
         <div class="foot">
           <small>{memory.percent_full}% full</small>
           <div class="meter"><i style:width="{memory.percent_full}%"></i></div>
         </div>
       {:else}<small class="empty">Erased: there is no power.</small>{/if}
     </div>
-    {@render step(trail?.memtable)}
+    {@render stopCaption(trail?.memtable)}
   </div>
-  {#each listed as table, place (table.name)}
+  {#each drawnTables as table, place (table.name)}
     {@const stop = trail?.tables[place]}
     <div class="part">
       <div class="box file" class:damaged={table.is_damaged} role="group" aria-label={table.name}>
         <h2>{table.name.replace('table', 'SSTable')}</h2>
-        <small>{age(place)}, {formatBytes(table.bytes)}</small>
+        <small>{ageLabelOf(place)}, {formatBytes(table.bytes)}</small>
         {#if table.is_damaged}<strong><Icon name="zap" /> flipped bit</strong>{/if}
         {#if table.entries}{@render rows(table.entries, 'Only other records.', stop)}{/if}
         {#if table.filter.length > 0}
@@ -117,7 +117,7 @@
           </div>
         {/if}
       </div>
-      {@render step(stop)}
+      {@render stopCaption(stop)}
     </div>
   {:else}
     <!-- No table is drawn. If the node has none at all, an empty box says so. -->
@@ -128,7 +128,7 @@
           <small>disk, sorted</small>
           <small class="empty">None yet. A full memtable becomes one.</small>
         </div>
-        {@render step()}
+        {@render stopCaption()}
       </div>
     {/if}
   {/each}
@@ -143,7 +143,7 @@
   {#if tables.length > 0}
     <span>
       {count(tables.length, 'table')} on disk: <b>{formatBytes(tableBytes)}</b>
-      {#if listed.length < tables.length}({tables.length - listed.length} not drawn){/if}
+      {#if drawnTables.length < tables.length}({tables.length - drawnTables.length} not drawn){/if}
     </span>
   {/if}
   {#if hasReplaced}<span><del class="replaced">value</del> replaced by a newer entry</span>{/if}

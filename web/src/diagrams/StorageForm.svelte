@@ -10,9 +10,9 @@
     /** The key that is followed now. */
     key: string;
     /** Runs these commands in the simulation. */
-    give: (...commands: string[]) => void;
+    runCommands: (...commands: string[]) => void;
   }
-  const { node, client, keyspace, key, give }: Props = $props();
+  const { node, client, keyspace, key, runCommands }: Props = $props();
 
   /** `null` until the reader types a key. Until then, the field shows the followed key. */
   let typedKey = $state<string | null>(null);
@@ -21,12 +21,12 @@
 
   function send(verb: 'put' | 'get' | 'delete'): void {
     const operands = verb === 'put' ? `${quoted(chosenKey)} ${quoted(value.trim())}` : quoted(chosenKey);
-    const prefix = keyspace === 'eventual' ? '' : `${keyspace}_`;
-    const request = client ? `${client}: ${prefix}${verb} ${node} ${operands}` : `kv ${verb} ${operands}`;
+    const keyspacePrefix = keyspace === 'eventual' ? '' : `${keyspace}_`;
+    const request = client ? `${client}: ${keyspacePrefix}${verb} ${node} ${operands}` : `kv ${verb} ${operands}`;
 
     // The diagram switches to the key of the request.
-    const follow = chosenKey === key ? [] : [`show ${keyspace} ${quoted(chosenKey)}`];
-    give(...follow, request);
+    const showKey = chosenKey === key ? [] : [`show ${keyspace} ${quoted(chosenKey)}`];
+    runCommands(...showKey, request);
   }
 
   /** Enter in the field of the key reads it, and in that of the value writes it. */
@@ -67,10 +67,12 @@
     <button
       class="plain-button"
       title="Writes other keys until the memtable is full"
-      onclick={() => give(`flush ${node}`)}>
+      onclick={() => runCommands(`flush ${node}`)}>
       Fill and flush
     </button>
-    <button class="plain-button" title="Merges all tables" onclick={() => give(`compact ${node}`)}>Compact</button>
+    <button class="plain-button" title="Merges all tables" onclick={() => runCommands(`compact ${node}`)}>
+      Compact
+    </button>
   </span>
 </div>
 

@@ -9,23 +9,21 @@
     gossip: Gossip;
     names: string[];
     states: State[];
-    /** Makes another server the subject. */
-    follow: (node: number) => void;
+    showTimersOf: (node: number) => void;
   }
-  const { gossip, names, states, follow }: Props = $props();
+  const { gossip, names, states, showTimersOf }: Props = $props();
 
-  const subject = $derived(names[gossip.subject]);
+  const subjectName = $derived(names[gossip.subject]);
   // A watcher is a server with what it knows of the subject. Its `heartbeat` is missing while it is down.
   const ownHeartbeat = $derived(gossip.watchers.find(({ node }) => node === gossip.subject)?.heartbeat);
-  const others = $derived(gossip.watchers.filter(({ node }) => node !== gossip.subject));
+  const otherWatchers = $derived(gossip.watchers.filter(({ node }) => node !== gossip.subject));
 
   const seconds = (ms: number) => (ms / 1_000).toFixed(1);
 
-  /**
-   * How full a timer is, from 0 to 1, rounded down to a multiple of 1 / `steps`.
-   *
-   * The grid for many servers uses only four steps, so that its cells seldom have to be redrawn.
-   */
+  /** In how many steps a timer fills. The cells for many servers use few, so that they seldom have to be redrawn. */
+  const FILL_STEPS = { cell: 4, bar: 50 };
+
+  /** How full a timer is, from 0 to 1, rounded down to a multiple of 1 / `steps`. */
   function fullness({ silent_ms, allowed_ms }: Heartbeat, steps: number): number {
     const elapsed = Math.floor((steps * silent_ms) / Math.max(1, allowed_ms));
     return Math.min(steps, elapsed) / steps;
@@ -36,7 +34,7 @@
   <select
     aria-label="Whose heartbeats"
     value={gossip.subject}
-    onchange={(event) => follow(Number(event.currentTarget.value))}>
+    onchange={(event) => showTimersOf(Number(event.currentTarget.value))}>
     {#each gossip.watchers as { node } (node)}<option value={node}>{names[node]}</option>{/each}
   </select>
   {#if !ownHeartbeat}is down, and sends no heartbeats.
@@ -45,17 +43,19 @@
 </p>
 {#if names.length > RING_SERVERS_MAX}
   <div class="many">
-    {#each others as { node, heartbeat } (node)}
+    {#each otherWatchers as { node, heartbeat } (node)}
       <span
         class:suspects={heartbeat?.suspected}
         class:down={!heartbeat}
-        title={heartbeat?.suspected ? `suspects ${subject}` : undefined}
-        style:--silence={heartbeat ? fullness(heartbeat, 4) : 0}>
+        title={heartbeat?.suspected ? `suspects ${subjectName}` : undefined}
+        style:--silence={heartbeat ? fullness(heartbeat, FILL_STEPS.cell) : 0}>
         {names[node]}
       </span>
     {/each}
   </div>
-  <p>Each cell fills while its server hears nothing new of {subject}. When it is full, it suspects {subject}.</p>
+  <p>
+    Each cell fills while its server hears nothing new of {subjectName}. When it is full, it suspects {subjectName}.
+  </p>
 {:else}
   <table>
     <thead>
@@ -66,16 +66,16 @@
       </tr>
     </thead>
     <tbody>
-      {#each others as { node, heartbeat } (node)}
+      {#each otherWatchers as { node, heartbeat } (node)}
         <tr>
           <th scope="row"><Swatch {node} />{names[node]}</th>
           {#if heartbeat}
             <td class="count">{heartbeat.count}</td>
             <td class="timer" class:full={heartbeat.suspected}>
-              <div><i style:scale="{fullness(heartbeat, 50)} 1"></i></div>
+              <div><i style:scale="{fullness(heartbeat, FILL_STEPS.bar)} 1"></i></div>
             </td>
             <td class="verdict">
-              {#if heartbeat.suspected}<b class="suspects" title="suspects {subject}">suspects {subject}</b>
+              {#if heartbeat.suspected}<b class="suspects" title="suspects {subjectName}">suspects {subjectName}</b>
               {:else}{seconds(heartbeat.silent_ms)} of {seconds(heartbeat.allowed_ms)} s{/if}
             </td>
           {:else}<td colspan="3">is down</td>{/if}

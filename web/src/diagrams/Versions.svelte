@@ -24,14 +24,14 @@
   // `writers` are the columns. A strong key has no vector, and so only the column "revision". `threshold` is the most
   // counters that a vector keeps, which applies only to an eventual key.
   const { writers, rows, threshold } = $derived(versions);
-  const highest = $derived(Math.max(0, ...rows.flatMap(({ counters }) => counters)));
-  const hasPips = $derived(highest <= PIPS_MAX);
+  const highestCounter = $derived(Math.max(0, ...rows.flatMap(({ counters }) => counters)));
+  const hasPips = $derived(highestCounter <= PIPS_MAX);
 
   /** The two rows that are compared, in the order of the table. The reader's latest choices go before the default. */
   const [first, second] = $derived.by(() => {
     // By default, the two rows that differ in the most instructive way: concurrent ones, if there are any.
-    const telling = mostTelling(rows.map(({ counters }) => counters)).map((index) => rows[index]?.name);
-    const preferred = [...new Set([...chosen.toReversed(), ...telling])];
+    const defaultNames = mostTelling(rows.map(({ counters }) => counters)).map((index) => rows[index]?.name);
+    const preferred = [...new Set([...chosen.toReversed(), ...defaultNames])];
     const compared = preferred.filter((name) => rows.some((row) => row.name === name)).slice(0, 2);
     return rows.filter(({ name }) => compared.includes(name));
   });

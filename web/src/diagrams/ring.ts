@@ -42,16 +42,16 @@ export function middleOf({ span: [from, to] }: RingArc): number {
 }
 
 /** The index of the arc in which the key lies. */
-export function homeOf(ring: Ring): number {
+export function arcOfKey(ring: Ring): number {
   return ring.arcs.findIndex(({ span: [, end] }) => ring.position < end);
 }
 
 /** The owners of the key, each with the first arc that it has claimed clockwise from the key. */
 export function walkOf(ring: Ring): Stop[] {
-  const home = homeOf(ring);
-  const clockwise = ring.arcs.map((_, offset) => (home + offset) % ring.arcs.length);
+  const keyArc = arcOfKey(ring);
+  const clockwise = ring.arcs.map((_, offset) => (keyArc + offset) % ring.arcs.length);
 
-  return (ring.arcs[home]?.owners ?? []).flatMap((node) => {
+  return (ring.arcs[keyArc]?.owners ?? []).flatMap((node) => {
     const arc = clockwise.find((index) => ring.arcs[index]!.owners[0] === node);
     return arc === undefined ? [] : [{ node, arc }];
   });
@@ -59,12 +59,12 @@ export function walkOf(ring: Ring): Stop[] {
 
 /** Where the numbers of the stops stand. On a fine ring, they move apart so that they can be read. */
 export function badgePositions(ring: Ring, walk: Stop[]): number[] {
-  const home = homeOf(ring);
+  const keyArc = arcOfKey(ring);
   const positions: number[] = [];
 
   for (const { arc } of walk) {
     // Positions keep growing when the walk passes the top of the ring.
-    const middle = middleOf(ring.arcs[arc]!) + (arc < home ? FULL_CIRCLE : 0);
+    const middle = middleOf(ring.arcs[arc]!) + (arc < keyArc ? FULL_CIRCLE : 0);
     const earliest = (positions.at(-1) ?? -Infinity) + BADGE_SPACING;
     positions.push(Math.max(middle, earliest));
   }

@@ -27,7 +27,7 @@ const LOST_SHORTFALL = 0.45;
  * - A new request is made, and its node sends the first messages (`request`).
  * - The new request is answered without any wait (`immediateAnswer`).
  */
-const DELAYS = { answer: 0.1, request: 0.2, immediateAnswer: 0.4 };
+const TIE_BREAKERS = { answer: 0.1, request: 0.2, immediateAnswer: 0.4 };
 
 export interface Line {
   x1: number;
@@ -69,7 +69,7 @@ export function layOut(diagram: SpaceTime, clients: number): Layout {
   const grid: Grid = {
     clientX: (client) => lanes[client]!,
     nodeX: (node) => lanes[clients + nodes.indexOf(node)]!,
-    // `moment` must be one of `moments`, including its fraction from `DELAYS`.
+    // `moment` must be one of `moments`, including its fraction from `TIE_BREAKERS`.
     y: (moment) => TOP + ROW * (moments.indexOf(moment) + 0.5),
     height: TOP + ROW * (moments.length + 0.5),
   };
@@ -102,7 +102,7 @@ function firstOfEachMillisecond(moments: number[]): number[] {
 }
 
 function askedAt({ request: [asked] }: Bar): number {
-  return asked + DELAYS.request;
+  return asked + TIE_BREAKERS.request;
 }
 
 /** Undefined while the client is still waiting. */
@@ -110,7 +110,7 @@ function answeredAt({ request: [asked], answer }: Bar): number | undefined {
   if (!answer) return undefined;
 
   const [answered] = answer;
-  return answered + (answered === asked ? DELAYS.immediateAnswer : DELAYS.answer);
+  return answered + (answered === asked ? TIE_BREAKERS.immediateAnswer : TIE_BREAKERS.answer);
 }
 
 /** A message that a node sends when it gets a request shares the row of that request. */
@@ -129,14 +129,17 @@ function lineOfMessage(arrow: Arrow, diagram: SpaceTime, grid: Grid): Line {
   const x1 = grid.nodeX(sender);
   const y1 = grid.y(sentAt(arrow, diagram.bars));
 
-  const reach = reachOf(arrow, diagram);
-  const x2 = x1 + (grid.nodeX(receiver) - x1) * reach;
-  const y2 = y1 + (grid.y(arrivesAt(arrow)) - y1) * reach;
+  const shareCovered = shareCoveredBy(arrow, diagram);
+  const x2 = x1 + (grid.nodeX(receiver) - x1) * shareCovered;
+  const y2 = y1 + (grid.y(arrivesAt(arrow)) - y1) * shareCovered;
   return { x1, y1, x2, y2, word: arrow.word, lost: arrow.lost };
 }
 
 /** The share of its way that a message has covered. A lost message ends just before its receiver. */
-function reachOf({ from: [sender, sent], to: [receiver, arrives], lost }: Arrow, { nodes, now }: SpaceTime): number {
+function shareCoveredBy(
+  { from: [sender, sent], to: [receiver, arrives], lost }: Arrow,
+  { nodes, now }: SpaceTime,
+): number {
   if (lost) {
     const lanesCrossed = Math.abs(nodes.indexOf(receiver) - nodes.indexOf(sender));
     return 1 - LOST_SHORTFALL / Math.max(lanesCrossed, 1);

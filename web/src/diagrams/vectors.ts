@@ -30,11 +30,14 @@ export function mostTelling(vectors: number[][]): Pair {
   return different ?? [0, 1];
 }
 
+const DIGITS_MAX = 6;
+
 /** A counter as its cell shows it. After a restart during an outage, counters have 16 digits, and only the last differ. */
 export function counterText(counter: number): string {
   if (counter === 0) {
     return '–';
   }
   const digits = String(counter);
-  return digits.length > 6 ? `…${digits.slice(-5)}` : digits;
+  // The ellipsis takes the place of one digit.
+  return digits.length > DIGITS_MAX ? `…${digits.slice(-(DIGITS_MAX - 1))}` : digits;
 }

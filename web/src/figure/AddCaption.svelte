@@ -1,7 +1,7 @@
 <script lang="ts">
   // The button "Add caption" and its panel. Captions turn a run into a "demo": a recording that stops at each of them.
   // The panel adds a caption to the current frame, and lists the others, to change or remove them.
-  // `trueCaptions` are the captions before the reader's first change to the run. Later captions were written for the
+  // `validCaptions` are the captions before the reader's first change to the run. Later captions were written for the
   // unchanged run, and may no longer be true.
   import type { Caption } from 'kv-wasm';
   import { FRAMES_PER_SECOND } from '../source/source';
@@ -10,7 +10,7 @@
   import type { Figure } from './state.svelte';
 
   const { figure, frame }: { figure: Figure; frame: number } = $props();
-  const { run, captions, trueCaptions } = $derived(figure);
+  const { run, captions, validCaptions } = $derived(figure);
   const hasCaptionNow = $derived(captions.some((caption) => caption.frame === frame));
   let text = $state('');
 
@@ -19,7 +19,7 @@
     figure.panel = 'captions';
   }
 
-  function add(event: SubmitEvent) {
+  function addCaption(event: SubmitEvent) {
     event.preventDefault();
     const added = { frame, text };
     figure.editWords((words) => ({
@@ -29,13 +29,13 @@
   }
 
   /** An empty text removes the caption. */
-  function change({ frame }: Caption, text: string) {
+  function setCaptionText({ frame }: Caption, text: string) {
     figure.editWords((words) => ({
       captions: words.captions.map((old) => (old.frame === frame ? { frame, text } : old)),
     }));
   }
 
-  function rename(title: string) {
+  function setTitle(title: string) {
     figure.editWords(() => ({ title }));
   }
 
@@ -55,7 +55,7 @@
       <input
         maxlength={TITLE_MAX}
         value={figure.heading}
-        onchange={({ currentTarget }) => rename(currentTarget.value)} />
+        onchange={({ currentTarget }) => setTitle(currentTarget.value)} />
     </label>
 
     {#each captions as caption, index (caption.frame)}
@@ -67,13 +67,15 @@
           aria-label="Caption {index + 1}"
           maxlength={CAPTION_MAX}
           value={caption.text}
-          onchange={({ currentTarget }) => change(caption, currentTarget.value)} />
-        <button class="link" aria-label="Remove caption {index + 1}" onclick={() => change(caption, '')}>Remove</button>
+          onchange={({ currentTarget }) => setCaptionText(caption, currentTarget.value)} />
+        <button class="link" aria-label="Remove caption {index + 1}" onclick={() => setCaptionText(caption, '')}>
+          Remove
+        </button>
       </div>
     {/each}
 
     {#if !hasCaptionNow}
-      <form class="row" onsubmit={add}>
+      <form class="row" onsubmit={addCaption}>
         <input
           required
           aria-label="Caption for this moment"
@@ -85,9 +87,9 @@
       </form>
     {/if}
 
-    {#if trueCaptions.length < captions.length}
+    {#if validCaptions.length < captions.length}
       <p>
-        You have changed the run before caption {trueCaptions.length + 1}. An edit here keeps the new run. Start over
+        You have changed the run before caption {validCaptions.length + 1}. An edit here keeps the new run. Start over
         returns to the old one.
       </p>
     {:else}

@@ -12,13 +12,15 @@
   const isPlayground = $derived(figure.isInPlayground && size === 'full');
   const SPEEDS = [0.25, 1, 4, 64];
 
-  /** While the run plays, the timeline moves only every ten frames, because each move costs a layout. */
-  function coarse(frame: number): number {
-    return run.isRunning ? frame - (frame % 10) : frame;
+  /** While the run plays, the timeline moves in steps of this size, because each move costs a layout. */
+  const TIMELINE_STEP_FRAMES = 10;
+
+  function roundWhilePlaying(frame: number): number {
+    return run.isRunning ? frame - (frame % TIMELINE_STEP_FRAMES) : frame;
   }
 
-  const position = $derived(coarse(scene.frame));
-  const length = $derived(coarse(scene.length));
+  const position = $derived(roundWhilePlaying(scene.frame));
+  const length = $derived(roundWhilePlaying(scene.length));
 
   function togglePause() {
     if (run.isRunning) run.pause('paused');
@@ -26,7 +28,7 @@
   }
 
   function switchToBranch(branch: number) {
-    run.travel((source) => source.call('switchTo', branch));
+    run.requestJump((source) => source.call('switchTo', branch));
   }
 
   /** Shows the figure on the full screen. A figure that is embedded in another page opens a new window instead. */
@@ -48,7 +50,7 @@
       {#each SPEEDS as speed (speed)}<option value={speed}>{speed < 1 ? '¼' : speed}×</option>{/each}
     </select>
   {:else if size === 'full'}
-    <CaptionMarks captions={figure.trueCaptions} {length}>
+    <CaptionMarks captions={figure.validCaptions} {length}>
       <input
         type="range"
         aria-label="Position in the run"
@@ -68,7 +70,7 @@
   <button class="plain-button" onclick={() => figure.startOver()}>Start over</button>
   {#if size !== 'full'}
     <button class="plain-button enlarge" onclick={enlarge}>Enlarge</button>
-  {:else if !figure.game && !(isPlayground && figure.isWhole)}
+  {:else if !figure.game && !(isPlayground && figure.isWholeCluster)}
     <button class="plain-button" aria-pressed={isPlayground} onclick={() => (figure.isInPlayground = !isPlayground)}>
       Playground
     </button>

@@ -5,10 +5,10 @@
   import { walk } from './walk';
 
   const { figure, frame }: { figure: Figure; frame: number } = $props();
-  const { captions, trueCaptions } = $derived(figure);
+  const { captions, validCaptions } = $derived(figure);
   const current = $derived(captions.findLastIndex((caption) => caption.frame <= frame));
   /** Whether the reader has changed the run, so that some captions no longer describe it. */
-  const hasLeftDemo = $derived(trueCaptions.length < captions.length);
+  const hasLeftDemo = $derived(validCaptions.length < captions.length);
   const isOver = $derived(!hasLeftDemo && current === captions.length - 1 && frame >= (figure.run.scene?.length ?? 0));
 </script>
 

@@ -100,7 +100,7 @@
       {@render notices()}
       {#if scene}
         <!-- A demo of a whole cluster is about its numbers, so the charts go with it. -->
-        {@const overview = figure.isWhole ? run.overview : null}
+        {@const overview = figure.isWholeCluster ? run.overview : null}
         <Pictures {figure} {scene}>
           {#if overview && !scene.twin}
             <Outcome recent={overview.recent} keyspace={overview.keyspace} hasLoad={figure.hasLoad} />

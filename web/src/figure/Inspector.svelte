@@ -3,7 +3,7 @@
   // Time stands still while it is open. In a challenge (`game`), it offers only the moves that the challenge allows.
   import type { Inspected, Inspection, Scene } from 'kv-wasm';
   import { CABLE_FAULTS, machineFaults, REMOVE, type Row } from '../playground/rows';
-  import { ACTS, clickOn, fillIn, type Verb } from '../stage/acts';
+  import { ACTS, clickVerbFor, fillIn, type Verb } from '../stage/acts';
   import { RING_SERVERS_MAX } from '../stage/layout';
   import { holdFocus } from '../state/focus';
   import type { Figure } from './state.svelte';
@@ -23,8 +23,8 @@
   /** A field whose value has more characters than this gets a wide cell. */
   const NARROW_VALUE_MAX = 8;
 
-  // `hand` carries out an act, such as a crash: as a move in a challenge, and otherwise as a command. `figure.give`
-  // runs commands directly. `run.inspect(null)` closes this panel.
+  // `hand` carries out an act, such as a crash: as a move in a challenge, and otherwise as a command.
+  // `run.inspect(null)` closes this panel.
   const { run, hand, game, isInPlayground } = $derived(figure);
   const { title, subtitle, fields, verdict, messages } = $derived(inspection);
   const nameOf = (node: number) => scene.picture.servers[node]?.name ?? '';
@@ -36,8 +36,8 @@
    */
   function verbsFor(node: number) {
     const { servers } = scene.picture;
-    const power = servers.length > RING_SERVERS_MAX ? [clickOn(servers[node]!.state)] : [];
-    const verbs: Verb[] = [...power, 'freeze', 'split', 'wipe'];
+    const powerVerb = servers.length > RING_SERVERS_MAX ? [clickVerbFor(servers[node]!.state)] : [];
+    const verbs: Verb[] = [...powerVerb, 'freeze', 'split', 'wipe'];
     return verbs.filter((verb) => hand.can(verb, nameOf(node)));
   }
 
@@ -54,21 +54,21 @@
   /** Runs the commands of a fault, with the names of `nodes` in place of their placeholders. */
   function causeFault(commands: string[], nodes: number[]) {
     const names = nodes.map(nameOf);
-    figure.give(...commands.map((command) => fillIn(command, names)));
+    figure.runCommands(...commands.map((command) => fillIn(command, names)));
     run.inspect(null);
   }
 
   /** Inspects something else. The button that was pressed may disappear, so the panel takes the keyboard focus. */
-  function switchTo(subject: Inspected) {
+  function inspectOther(subject: Inspected) {
     panel.focus({ preventScroll: true });
     run.inspect(subject);
   }
 
   /** Fires a server's election timer, and steps from message to message until one about a vote is inspected. */
-  async function timeOut(server: string) {
+  async function fireElectionTimer(server: string) {
     const { run } = figure;
     panel.focus({ preventScroll: true });
-    figure.give(`time_out ${server}`);
+    figure.runCommands(`time_out ${server}`);
 
     for (let step = 0; step < STEPS_MAX; step += 1) {
       if (!run.inspection || run.inspection.title.endsWith('Vote')) return;
@@ -111,7 +111,7 @@
     {/each}
   </dl>
   {#each messages as [message, text] (message)}
-    <button class="link" onclick={() => switchTo({ message })}>{text}</button>
+    <button class="link" onclick={() => inspectOther({ message })}>{text}</button>
   {/each}
 
   <div class="buttons">
@@ -119,7 +119,7 @@
     {#if 'server' in inspected}
       {@const server = nameOf(inspected.server)}
       {#if inspection.has_timer && !game}
-        <button class="plain-button" onclick={() => timeOut(server)}>Time out now</button>
+        <button class="plain-button" onclick={() => fireElectionTimer(server)}>Time out now</button>
       {/if}
       {#each verbsFor(inspected.server) as verb (verb)}
         <button class="plain-button" data-move="{verb} {server}" onclick={() => actOn(server, verb)}>
@@ -130,8 +130,8 @@
     {:else if 'cable' in inspected && !game}
       {@render faults(CABLE_FAULTS, inspected.cable)}
     {:else if 'message' in inspected && !game && !inspection.flight?.lost}
-      <button class="plain-button" onclick={() => figure.give(`lose ${inspected.message}`)}>Drop</button>
-      <button class="plain-button" onclick={() => figure.give(`delay ${inspected.message} by=1s`)}>Delay</button>
+      <button class="plain-button" onclick={() => figure.runCommands(`lose ${inspected.message}`)}>Drop</button>
+      <button class="plain-button" onclick={() => figure.runCommands(`delay ${inspected.message} by=1s`)}>Delay</button>
     {/if}
   </div>
 
@@ -141,7 +141,7 @@
       <div class="buttons">
         {#if !isInPlayground}{@render faults(machineFaults(run.overview), [inspected.server])}{/if}
         {#each peersOf(inspected.server) as other (other)}
-          <button class="plain-button" onclick={() => switchTo({ cable: [inspected.server, other] })}>
+          <button class="plain-button" onclick={() => inspectOther({ cable: [inspected.server, other] })}>
             Cable to {nameOf(other)}…
           </button>
         {/each}

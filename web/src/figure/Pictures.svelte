@@ -33,12 +33,12 @@
   /** Gestures on the twin act on the first cluster, and the twin gets the same commands. */
   const twinHand = $derived({ ...hand, inspect: () => run.refuse('Only the first cluster can be inspected.') });
   /** The key whose values the servers show. */
-  const followed = $derived(run.overview?.key);
+  const followedKey = $derived(run.overview?.key);
   /** A "demo" is a recorded run with captions. These take the place of the script's advice. */
   const isDemo = $derived(figure.captions.length > 0);
 
   /** What the stage highlights: the subject of the inspector, or else the server that the script points to. */
-  const marked = $derived.by(() => {
+  const highlighted = $derived.by(() => {
     if (run.inspected) return run.inspected;
     if (text.target === undefined || figure.game) return null;
     return { server: text.target };
@@ -47,24 +47,24 @@
   /** Whether the stage shrinks to an outline, a row of servers, to leave the room to the diagram. */
   const isOutline = $derived(text.outline && diagram !== null);
   /** Whether the view draws the servers itself, so that their outline would add nothing. */
-  const isViewAlone = $derived.by(() => {
+  const doesDiagramDrawServers = $derived.by(() => {
     if (run.view === 'storage') return scene.picture.servers.length === 1;
     return (run.view === 'ring' || run.view === 'gossip') && scene.picture.clients.length === 0;
   });
-  const hasStage = $derived(!(hasDiagram && text.outline && isViewAlone));
+  const hasStage = $derived(!(hasDiagram && text.outline && doesDiagramDrawServers));
 
   /** The picture on the stage. The inspected message is added if it is too routine to be drawn otherwise. */
   const picture = $derived.by(() => {
     const flight = run.inspection?.flight;
     const { messages } = scene.picture;
-    if (!flight) return atRest(scene.picture);
+    if (!flight) return withoutFrozenMessages(scene.picture);
 
     const isDrawn = messages.some((message) => message.number === flight.number);
     return isDrawn ? scene.picture : { ...scene.picture, messages: [...messages, flight] };
   });
 
   /** Removes the messages once the script has ended, because they would otherwise stay frozen on top of the servers. */
-  function atRest(picture: Picture): Picture {
+  function withoutFrozenMessages(picture: Picture): Picture {
     const hasEnded = text.phase === 'done' && !scene.moving;
     return hasEnded ? { ...picture, messages: [] } : picture;
   }
@@ -75,7 +75,7 @@
   }
 </script>
 
-{#snippet say(sentence: Word[])}
+{#snippet sentenceOf(sentence: Word[])}
   {#each sentence as { text, tone }, index (index)}<span class:harm={tone === 'old'}>{unbroken(text)}</span>{' '}{/each}
 {/snippet}
 
@@ -84,7 +84,7 @@
     <b class:harm={isHarmed}>
       {#if isHarmed}<Icon name="circle-x" />{/if}{setting}:
     </b>
-    {@render say(sentence)}
+    {@render sentenceOf(sentence)}
   </p>
 {/snippet}
 
@@ -96,7 +96,7 @@
       <b class="without">{scene.without}</b>
     {/if}
     <div class="views" class:outline={isOutline} class:first={text.diagram_first}>
-      {#if hasStage}<Stage {picture} {hand} {value} {marked} {isOutline} {followed} />{/if}
+      {#if hasStage}<Stage {picture} {hand} {value} marked={highlighted} {isOutline} followed={followedKey} />{/if}
       {#if diagram}<Diagram {figure} {scene} {diagram} />{/if}
     </div>
   </div>
@@ -104,7 +104,13 @@
     <div class="pane" class:broken={showsHarm(twin)}>
       {@render verdict(twin.settings[1], twin.sentence, showsHarm(twin))}
       <div class="views" class:outline={isOutline}>
-        <Stage picture={atRest(twin.picture)} label="The twin" hand={twinHand} {value} {isOutline} {followed} />
+        <Stage
+          picture={withoutFrozenMessages(twin.picture)}
+          label="The twin"
+          hand={twinHand}
+          {value}
+          {isOutline}
+          followed={followedKey} />
         {#if diagram && run.twinDiagram}<Diagram {figure} {scene} diagram={run.twinDiagram} isTwin />{/if}
       </div>
     </div>
@@ -122,13 +128,13 @@
   {:else}
     {#if !twin}
       {#if scene.held}<b>{scene.held}:</b>{/if}
-      {@render say(scene.sentence)}
+      {@render sentenceOf(scene.sentence)}
     {/if}
     {#if !isDemo}<span class="advice">{text.advice}</span>{/if}
     {@render children?.()}
   {/if}
   {#if offer && !figure.game}
-    <button class="plain-button offer" onclick={() => figure.give(offer.command)}>{offer.label}</button>
+    <button class="plain-button offer" onclick={() => figure.runCommands(offer.command)}>{offer.label}</button>
   {/if}
 </p>
 

@@ -9,11 +9,11 @@
   import type { Figure, Size } from './state.svelte';
 
   const { figure, size }: { figure: Figure; size: Size } = $props();
-  const { run, game, heading, captions, trueCaptions } = $derived(figure);
+  const { run, game, heading, captions, validCaptions } = $derived(figure);
   let result = $state<Copied>({ status: '' });
 
   /** Waits until something is copied, and opens the panel with the outcome. */
-  async function show(copied: Promise<Copied>) {
+  async function showOutcome(copied: Promise<Copied>) {
     result = await copied;
     figure.panel = 'share';
   }
@@ -24,10 +24,10 @@
 
   function share() {
     if (!game) run.pause('waiting');
-    void show(copy('Link', link('page')));
+    void showOutcome(copy('Link', link('page')));
   }
 
-  async function snippet(): Promise<string> {
+  async function embedHtml(): Promise<string> {
     return embedSnippet(await link('embed'), heading);
   }
 
@@ -35,7 +35,7 @@
     return urlOf('page', `#run=${await run.source!.call('link')}`);
   }
 
-  async function edit() {
+  async function editCopy() {
     const fragment = `#write=${await pack(await figure.scriptToEdit())}`;
     // In a frame, the editor would take the place of the figure, with no way back.
     if (size === 'embed') window.open(urlOf('page', fragment));
@@ -48,17 +48,17 @@
   }
 
   /** The other ways to pass the figure on, by the labels of their buttons. */
-  const others = $derived.by(() => {
+  const otherActions = $derived.by(() => {
     const actions: Record<string, () => Promise<unknown>> = {
-      'Copy HTML to embed': () => show(copy('HTML', snippet())),
+      'Copy HTML to embed': () => showOutcome(copy('HTML', embedHtml())),
       'Download as one file': downloadPage,
-      'Edit a copy': edit,
+      'Edit a copy': editCopy,
     };
-    if (!game) actions['Copy link for kv replay'] = () => show(copy('Link', replayLink()));
+    if (!game) actions['Copy link for kv replay'] = () => showOutcome(copy('Link', replayLink()));
     return actions;
   });
 
-  async function press(action: () => Promise<unknown>) {
+  async function runAction(action: () => Promise<unknown>) {
     try {
       await action();
     } catch (error) {
@@ -71,7 +71,7 @@
 {#if figure.panel === 'share'}
   <Panel label="Sharing" status={result.status} close={() => (figure.panel = null)}>
     {#if result.text}<input readonly aria-label="Link" value={result.text} {@attach (input) => input.select()} />{/if}
-    {#if trueCaptions.length < captions.length}
+    {#if validCaptions.length < captions.length}
       <p>The link lacks the captions after your change. To share the whole demo, press Start over first.</p>
     {:else if captions.length > 0}
       <p>The demo opens at its start, and Next steps from caption to caption.</p>
@@ -79,8 +79,8 @@
       <p>It opens at this moment. To make a demo, press {size === 'inline' ? 'Enlarge, and then ' : ''}Add caption.</p>
     {/if}
     {#if isLocal(location)}<p>The link works only on this computer. Send others the file.</p>{/if}
-    {#each Object.entries(others) as [label, action] (label)}
-      <button class="link other" onclick={() => press(action)}>{label}</button>
+    {#each Object.entries(otherActions) as [label, action] (label)}
+      <button class="link other" onclick={() => runAction(action)}>{label}</button>
     {/each}
   </Panel>
 {/if}

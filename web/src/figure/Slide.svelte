@@ -8,11 +8,12 @@
 
   const { figure, text }: { figure: Figure; text: Text } = $props();
   const question = $derived(text.question);
+  const NO_GUESS = -1;
   /**
-   * The index of the reader's guess: -1 before a guess, and null without a question. A click overwrites the value. It
-   * is derived all the same, so that each new question resets it.
+   * The index of the reader's guess, and null without a question. A click overwrites the value. It is derived all the
+   * same, so that each new question resets it.
    */
-  let guess = $derived<number | null>(question ? -1 : null);
+  let guess = $derived<number | null>(question ? NO_GUESS : null);
 </script>
 
 <h1>{figure.heading}</h1>

@@ -28,16 +28,16 @@
   const MEANINGS: Record<string, string> = { replicas: 'in all', read_quorum: 'to read', write_quorum: 'to save' };
 
   /** The value that the reader has chosen, until the run has taken it over. Null at other times. */
-  let wanted = $state<number | null>(null);
+  let chosenValue = $state<number | null>(null);
   let isDragged = $state(false);
   /** The position of the thumb during a drag. Over a refused value, it is negative or beyond the last position. */
-  let thumb = $state(0);
+  let thumbPosition = $state(0);
 
-  const wantedPosition = $derived(slider.values.findIndex(([value]) => value === wanted));
-  const position = $derived(wantedPosition < 0 ? slider.position : wantedPosition);
+  const chosenPosition = $derived(slider.values.findIndex(([value]) => value === chosenValue));
+  const position = $derived(chosenPosition < 0 ? slider.position : chosenPosition);
   /** The length of the whole track, with the refused values. */
-  const steps = $derived(slider.refused_below + slider.values.length - 1 + slider.refused_above);
-  const text = $derived(slider.values[position]?.[1]);
+  const trackLength = $derived(slider.refused_below + slider.values.length - 1 + slider.refused_above);
+  const valueLabel = $derived(slider.values[position]?.[1]);
   const meaning = $derived(MEANINGS[slider.name]);
   /**
    * Why the slider cannot be moved; empty if it can. A "live" adjuster changes the running cluster, which may be unable
@@ -48,21 +48,21 @@
   // Once the move has been carried out, the slider shows the run's own value again. Reading `slider` makes the effect
   // run whenever a new one arrives.
   $effect(() => {
-    if (slider && !isDragged && !adjuster.isAdjusting) wanted = null;
+    if (slider && !isDragged && !adjuster.isAdjusting) chosenValue = null;
   });
 
   /** Handles `input`, which comes during a drag, and `change`, which comes when the reader lets go. */
-  function move({ type, currentTarget: input }: Event & { currentTarget: HTMLInputElement }) {
+  function onMove({ type, currentTarget: input }: Event & { currentTarget: HTMLInputElement }) {
     if (obstacle) {
       // The browser has already moved the control, so it is put back.
       input.value = String(slider.position);
-      input.checked = text === 'on';
+      input.checked = valueLabel === 'on';
       return adjuster.refuse(obstacle);
     }
 
     isDragged = type === 'input';
     if (isDragged) {
-      follow(input);
+      chooseNearestValue(input);
     } else if (input.type === 'range') {
       // The thumb springs back. The keyboard sends `input` and `change` with no render between them, so Svelte would
       // not notice that it has to move the thumb.
@@ -70,36 +70,36 @@
     }
 
     // A live adjuster gets the value once, when the reader lets go. Any other gets each value during the drag.
-    if (wanted === null) return;
+    if (chosenValue === null) return;
     const isDue = adjuster.isLive ? !isDragged : isDragged;
-    if (isDue) adjuster.slide(slider.name, wanted);
+    if (isDue) adjuster.slide(slider.name, chosenValue);
   }
 
   /** Takes the accepted value that is nearest to the reader's finger. */
-  function follow(input: HTMLInputElement) {
+  function chooseNearestValue(input: HTMLInputElement) {
     if (input.type !== 'range') {
-      wanted = Number(input.checked);
+      chosenValue = Number(input.checked);
       return;
     }
 
-    thumb = input.valueAsNumber;
-    const nearest = Math.min(Math.max(thumb, 0), slider.values.length - 1);
+    thumbPosition = input.valueAsNumber;
+    const nearest = Math.min(Math.max(thumbPosition, 0), slider.values.length - 1);
     const [value] = slider.values[nearest]!;
-    wanted = value;
+    chosenValue = value;
   }
 </script>
 
-{#if text === 'on' || text === 'off'}
+{#if valueLabel === 'on' || valueLabel === 'off'}
   <label class="switch">
     <input
       type="checkbox"
       role="switch"
       name={slider.name}
-      checked={text === 'on'}
+      checked={valueLabel === 'on'}
       aria-label={slider.label}
-      oninput={move}
-      onchange={move} />
-    <b>{slider.label}: {text}</b>
+      oninput={onMove}
+      onchange={onMove} />
+    <b>{slider.label}: {valueLabel}</b>
   </label>
 {:else}
   <label class="range" class:row={isRow} title={isRow ? obstacle || slider.help : undefined}>
@@ -109,9 +109,9 @@
       {:else if isRow}
         {SHORT_LABELS[slider.name] ?? slider.label}
       {:else if meaning}
-        <b>{slider.label} = {text}</b> {text === '1' ? 'copy' : 'copies'} {meaning}
+        <b>{slider.label} = {valueLabel}</b> {valueLabel === '1' ? 'copy' : 'copies'} {meaning}
       {:else}
-        {slider.label} <b>{text}</b>
+        {slider.label} <b>{valueLabel}</b>
       {/if}
     </span>
     <input
@@ -119,14 +119,14 @@
       name={slider.name}
       min={-slider.refused_below}
       max={slider.values.length - 1 + slider.refused_above}
-      value={isDragged ? thumb : position}
+      value={isDragged ? thumbPosition : position}
       aria-label={meaning ? `${slider.label}, copies ${meaning}` : slider.label}
-      aria-valuetext={text}
+      aria-valuetext={valueLabel}
       aria-disabled={obstacle !== '' || slider.values.length < 2}
-      style:--filled={isRow ? (slider.refused_below + position) / Math.max(steps, 1) : undefined}
-      oninput={move}
-      onchange={move} />
-    {#if isRow}<b aria-hidden="true">{text}</b>{/if}
+      style:--filled={isRow ? (slider.refused_below + position) / Math.max(trackLength, 1) : undefined}
+      oninput={onMove}
+      onchange={onMove} />
+    {#if isRow}<b aria-hidden="true">{valueLabel}</b>{/if}
   </label>
 {/if}
 

@@ -3,15 +3,15 @@
  *
  * An address (see `state/address.ts`) names one of three things:
  * - A script, the text that sets up and drives a cluster. It is built in, made for a tab of the playground, or packed
- *   into the link. `start` runs it.
+ *   into the link. `startScript` runs it.
  * - A recording, which is a script with somebody's moves. `replay.ts` plays it again.
- * - A challenge, a puzzle in which the reader must break or configure a cluster. `play` makes a `Game` of it.
+ * - A challenge, a puzzle in which the reader must break or configure a cluster. `openChallenge` makes a `Game` of it.
  *
  * Each run has its own worker, its `source`, so a damaged or hostile link harms nothing else.
  */
 import type { Core } from 'kv-wasm';
 import { Game } from '../challenges/game.svelte';
-import { forPlayers, unpackSolution, unplayed, type Submitted } from '../challenges/solution';
+import { withoutSpoilers, unpackSolution, emptySolution, type Submitted } from '../challenges/solution';
 import { Simulated } from '../source/simulated';
 import type { Opening } from '../source/source';
 import { openInEarlierRelease, type RunAddress } from '../state/address';
@@ -40,14 +40,14 @@ let student = '';
  *
  * `isOwn` is whether this reader's page has written the address. Otherwise, the run in it is somebody else's work.
  */
-export function open(address: RunAddress, isOwn = history.state?.isOwn === true): Figure {
+export function open(address: RunAddress, { isOwn = history.state?.isOwn === true } = {}): Figure {
   const figure = new Figure();
   void loadOrFallBack(figure, address, isOwn);
   return figure;
 }
 
 /** Opens a figure whose first scene is known, so that it can be drawn and used while the core is still loading. */
-export function openDrawn({ name, step }: FigureAddress, { script, snapshot }: Opening): Figure {
+export function openWithFirstScene({ name, step }: FigureAddress, { script, snapshot }: Opening): Figure {
   const figure = new Figure();
   figure.entry = entryNamed(name);
   figure.run.attach(new Simulated());
@@ -109,7 +109,7 @@ async function load(figure: Figure, address: RunAddress, isOwn = false): Promise
     case 'challenge':
       return loadChallenge(figure, address);
     case 'solution':
-      return play(figure, await unpackSolution(address));
+      return openChallenge(figure, await unpackSolution(address));
     case 'own':
       return loadOwnScript(figure, address);
     case 'play':
@@ -125,14 +125,14 @@ async function load(figure: Figure, address: RunAddress, isOwn = false): Promise
 
 async function loadChallenge(figure: Figure, { name, packed }: RunAddress & { kind: 'challenge' }): Promise<void> {
   const text = packed ? await unpack(packed) : await textOf(entryNamed(name, 'challenge'));
-  return play(figure, unplayed(text, student));
+  return openChallenge(figure, emptySolution(text, student));
 }
 
 /** Loads a script that is packed into the address. */
 async function loadOwnScript(figure: Figure, { packed, step }: RunAddress & { kind: 'own' }): Promise<void> {
   const script = await unpack(packed);
   figure.isInPlayground = WITH_CLUSTER.test(script);
-  return start(figure, script, step);
+  return startScript(figure, script, step);
 }
 
 /** Loads a tab of the playground. */
@@ -141,7 +141,7 @@ async function loadTab(figure: Figure, source: Simulated, address: RunAddress & 
   figure.isInPlayground = true;
 
   const script = await source.call('playground', tab.name, servers ?? tab.servers, seed);
-  return start(figure, script);
+  return startScript(figure, script);
 }
 
 /** Loads another scene into the playground: a built-in script by its name, or a single key on a number of servers. */
@@ -153,12 +153,12 @@ async function loadScene(figure: Figure, source: Simulated, { scene, seed }: Sce
   if (isScriptName) {
     const entry = entryNamed(scene);
     figure.entry = entry;
-    return start(figure, await textOf(entry));
+    return startScript(figure, await textOf(entry));
   }
 
   const servers = Math.min(parseInt(scene) || DEFAULT_SERVERS, SERVERS_MAX);
   const script = await source.call('oneKey', servers, seed);
-  return start(figure, script);
+  return startScript(figure, script);
 }
 
 /** Loads a step of a built-in script, or the recording in a share link. */
@@ -171,14 +171,14 @@ async function loadFigure(figure: Figure, address: FigureAddress, isOwn: boolean
   const isShareLink = Boolean(address.build || address.packed);
   if (entry && !isShareLink) {
     const step = Math.min(address.step, entry.steps - 1);
-    return start(figure, builtInScript, step);
+    return startScript(figure, builtInScript, step);
   }
 
   // A share link leaves its script out if that is the built-in one.
   const demo = await unpackDemo(address.packed);
   demo.recording.source ||= builtInScript;
   figure.script = builtInScript || demo.recording.source;
-  return replay(figure, demo, isOwn);
+  return replay(figure, demo, { isOwn });
 }
 
 /** Loads a run in the format that `kv replay` reads. */
@@ -186,12 +186,11 @@ async function loadReplayLink(figure: Figure, source: Simulated, run: string): P
   const { hash } = await source.call('origin', run);
   const { recording, from } = await source.call('record', run);
   figure.script = recording.source;
-  const isOwn = false;
-  return replay(figure, { recording, from, hash }, isOwn);
+  return replay(figure, { recording, from, hash }, { isOwn: false });
 }
 
 /** Starts a script at a step, and shows its first scene. Does nothing if the figure has been closed. */
-async function start(figure: Figure, script: string, step = 0): Promise<void> {
+async function startScript(figure: Figure, script: string, step = 0): Promise<void> {
   const { source } = figure.run;
   if (source === null) return;
 
@@ -202,7 +201,7 @@ async function start(figure: Figure, script: string, step = 0): Promise<void> {
 
 async function startOrShowFailure(figure: Figure, script: string, step: number): Promise<void> {
   try {
-    await start(figure, script, step);
+    await startScript(figure, script, step);
   } catch (error) {
     figure.run.failure = messageOf(error);
   }
@@ -218,27 +217,25 @@ async function startOrShowFailure(figure: Figure, script: string, step: number):
  *
  * If the simulator crashes, the game is opened again with `isAfterCrash`, and then waits for the player.
  */
-export async function play(
+export async function openChallenge(
   figure: Figure,
   solution: Submitted,
-  core: Core = 'as_written',
-  isAfterCrash = false,
+  { core = 'as_written', isAfterCrash = false }: { core?: Core; isAfterCrash?: boolean } = {},
 ): Promise<void> {
   const source = new Simulated();
-  const script = forPlayers(solution.source);
+  const script = withoutSpoilers(solution.source);
   figure.run.attach(source);
 
   // A solution has the text of its challenge, but no name. So a built-in challenge is recognized by that text.
-  const entry = await entryWith((text) => forPlayers(text) === script);
+  const entry = await entryWith((text) => withoutSpoilers(text) === script);
   const { board, build } = await source.call('challenge', solution, core);
   const [, totalAttacks] = board.attacks;
   const hasAttacks = totalAttacks > 0;
 
   const game: Game = new Game({ ...solution, build }, board, core, source, figure.run, {
-    changed: () => figure.change(),
+    changed: () => figure.noteChange(),
     crashed: async (reason) => {
-      const isAfterCrash = true;
-      await play(figure, game.solution, core, isAfterCrash);
+      await openChallenge(figure, game.solution, { core, isAfterCrash: true });
       const consequence = hasAttacks ? 'The attacks have ended.' : 'That move was taken back.';
       figure.notice = `${consequence} ${reason}`;
     },
@@ -259,7 +256,7 @@ export async function play(
 }
 
 /** Starts a challenge again, in the variant of this student. Later challenges use the same name. */
-export function playAs(figure: Figure, name: string): Promise<void> {
+export function openChallengeAs(figure: Figure, name: string): Promise<void> {
   student = name;
-  return play(figure, unplayed(figure.script, name));
+  return openChallenge(figure, emptySolution(figure.script, name));
 }

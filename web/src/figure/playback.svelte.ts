@@ -10,7 +10,7 @@
  * worker then sends only the frame that it has reached, and is asked again.
  */
 import type { Details, Diagram, Focus, Inspected, Inspection, Overview, Scene, View } from 'kv-wasm';
-import { diff, mutated } from '../source/patch';
+import { diff, patchInPlace } from '../source/patch';
 import type { Simulated } from '../source/simulated';
 import { Crashed, FRAMES_PER_SECOND, type Snapshot, type Wanted } from '../source/source';
 import type { Choices } from '../state/demo';
@@ -62,9 +62,9 @@ export class Playback {
   /** The share of `speed` that this machine has lately reached; less than 1 if it cannot keep up. */
   reachedShare = $state(1);
 
-  /** The diagram, and the part of it that is shown. */
+  /** The kind of diagram, and what it is about, such as a node. */
   view = $state<View | null>(null);
-  part = $state.raw<Omit<Focus, 'view'>>({ node: 0 });
+  viewSubject = $state.raw<Omit<Focus, 'view'>>({ node: 0 });
   /** What the reader has chosen within diagrams, such as the two rows to compare. */
   choices = $state.raw<Choices>({});
   /** Whether snapshots should include `details`. */
@@ -74,17 +74,17 @@ export class Playback {
   readonly isRunning = $derived(Boolean(this.scene?.moving) && !this.halt && !this.inspected && !this.failure);
 
   /** The last scene as the worker sent it, with which the next one is compared. */
-  private received: Scene | null = null;
+  private lastReceivedScene: Scene | null = null;
   private stop: Stop | null = null;
-  /** The latest move of a slider or of the timeline that has not been sent to the worker. */
-  private pendingMove: SourceCall | null = null;
+  /** The latest jump, caused by a slider or the timeline, that has not been sent to the worker. */
+  private pendingJump: SourceCall | null = null;
   private updatesUnderWay = 0;
   /** The time on the page's clock up to which frames have been played. */
   private playedUntilMs = 0;
   private refusedAtMs = 0;
   private readonly speedometer = new Speedometer();
   /** When each part was last asked for. */
-  private readonly updatedMs = { overview: 0, focus: 0, details: 0 };
+  private readonly lastAskedMs = { overview: 0, focus: 0, details: 0 };
 
   /** Switches to another source, or to none, and closes the previous one. */
   attach(source: Simulated | null): void {
@@ -95,10 +95,16 @@ export class Playback {
     this.resume();
   }
 
+  /** Stops the worker for good. */
+  close(): void {
+    this.attach(null);
+  }
+
   /** Shows a snapshot. The parts that it lacks stay as they are. */
   show({ scene, overview, diagram, twinDiagram, details, inspection }: Snapshot): void {
     // A step with a recorded run does not start by itself. It waits for whoever presents it.
-    if (overview?.is_recorded && scene.text.step !== this.scene?.text.step) this.halt ??= 'waiting';
+    const isNewStep = scene.text.step !== this.scene?.text.step;
+    if (overview?.is_recorded && isNewStep) this.halt ??= 'waiting';
 
     // The diagram follows the script whenever that chooses another one. `view` is a pair, so it is compared as text.
     if (String(scene.text.view) !== String(this.scene?.text.view)) {
@@ -107,8 +113,8 @@ export class Playback {
     }
 
     // Change only the fields that differ from the last scene, so that Svelte redraws only those.
-    this.scene = mutated(this.scene, diff(this.received, scene)) as Scene;
-    this.received = scene;
+    this.scene = patchInPlace(this.scene, diff(this.lastReceivedScene, scene)) as Scene;
+    this.lastReceivedScene = scene;
 
     this.overview = overview ?? this.overview;
     if (diagram) {
@@ -135,13 +141,13 @@ export class Playback {
     const wantedFrames = stop?.hurries ? HURRY_FRAMES : Math.min(dueFrames, mostFrames);
     const framesToStop = (stop?.frame ?? Infinity) - scene.frame;
     const frames = Math.min(wantedFrames, framesToStop);
-    if (frames > 0) void this.update(null, nowMs, frames);
+    if (frames > 0) void this.update(undefined, { nowMs, frames });
   }
 
   /** Carries out an act of the reader. */
   act(call?: SourceCall): Promise<void> {
-    // An earlier move must reach the worker first.
-    if (this.pendingMove) this.sendMoveAndUpdate();
+    // An earlier jump must reach the worker first.
+    if (this.pendingJump) this.sendJumpAndUpdate();
 
     this.refusal = '';
     this.stop = null;
@@ -182,24 +188,24 @@ export class Playback {
   /** Jumps to a frame, and waits there. */
   seek(frame: number): void {
     this.halt ??= 'waiting';
-    this.travel((source) => source.call('seek', frame));
+    this.requestJump((source) => source.call('seek', frame));
   }
 
-  /** Makes a move that replays the run or jumps in it. Of several in quick succession, only the last one is made. */
-  travel(move: SourceCall): void {
-    this.pendingMove = move;
+  /** A jump is a call that replays the run, or goes to another frame. Of several quick ones, only the last is made. */
+  requestJump(jump: SourceCall): void {
+    this.pendingJump = jump;
     this.refusal = '';
     this.stop = null;
     this.isWorking = true;
     this.inspected = null;
 
-    if (this.updatesUnderWay === 0) this.sendMoveAndUpdate();
+    if (this.updatesUnderWay === 0) this.sendJumpAndUpdate();
   }
 
-  /** Chooses the diagram, and the part of it that is shown. */
-  focus(view: View | null, part: Omit<Focus, 'view'>): void {
+  /** Chooses the kind of diagram, and what it is about. */
+  focus(view: View | null, subject: Omit<Focus, 'view'>): void {
     this.view = view;
-    this.part = part;
+    this.viewSubject = subject;
     void this.update();
   }
 
@@ -229,13 +235,16 @@ export class Playback {
    * `call` is a call to the worker that is already under way, and whose error is shown as a refusal. Only `advanceTo`
    * passes `nowMs`, the time of its animation frame, and the `frames` that the worker should play first.
    */
-  async update(call?: Promise<unknown> | null, nowMs?: number, frames = 0): Promise<void> {
+  async update(
+    call?: Promise<unknown> | null,
+    { nowMs, frames = 0 }: { nowMs?: number; frames?: number } = {},
+  ): Promise<void> {
     const { source, inspected } = this;
     if (source === null) return;
 
-    const looked = source.look(this.wantedAt(nowMs), frames);
+    const pendingSnapshot = source.look(this.wantedAt(nowMs), frames);
     this.updatesUnderWay += 1;
-    const [result, snapshot] = await Promise.allSettled([call, looked]);
+    const [result, snapshot] = await Promise.allSettled([call, pendingSnapshot]);
     // `attach` has replaced the source meanwhile, and has reset the count.
     if (source !== this.source) return;
     this.updatesUnderWay -= 1;
@@ -251,7 +260,7 @@ export class Playback {
 
     // A mere frame number means that the worker is still on its way to a moment, and must be asked again.
     if (typeof snapshot.value === 'number') {
-      if (this.updatesUnderWay <= 0) this.sendMoveAndUpdate();
+      if (this.updatesUnderWay <= 0) this.sendJumpAndUpdate();
       return;
     }
 
@@ -268,11 +277,10 @@ export class Playback {
       this.stop = null;
     }
 
-    // After the last answer, any pending move is sent. A run that has just stopped also gets one full update, because
+    // After the last answer, any pending jump is sent. A run that has just stopped also gets one full update, because
     // only the scene is updated in every frame.
-    if (this.updatesUnderWay === 0) {
-      if (this.pendingMove || (wasPlaying && !this.isRunning)) this.sendMoveAndUpdate();
-    }
+    const hasJustStopped = wasPlaying && !this.isRunning;
+    if (this.updatesUnderWay === 0 && (this.pendingJump || hasJustStopped)) this.sendJumpAndUpdate();
     this.isWorking = this.updatesUnderWay > 0;
   }
 
@@ -286,23 +294,23 @@ export class Playback {
     return {
       overview: this.claimIfDue('overview', nowMs),
       details: this.wantsDetails && this.claimIfDue('details', nowMs),
-      focus: view && this.claimIfDue('focus', nowMs) ? { ...this.part, view } : undefined,
+      focus: view && this.claimIfDue('focus', nowMs) ? { ...this.viewSubject, view } : undefined,
       inspected: inspected ?? undefined,
     };
   }
 
   /** Whether a part should be asked for now. If so, this notes the time, so that the part is not due again at once. */
   private claimIfDue(part: keyof typeof UPDATE_INTERVALS_MS, nowMs: number | undefined): boolean {
-    if (nowMs !== undefined && nowMs - this.updatedMs[part] < UPDATE_INTERVALS_MS[part]) return false;
+    if (nowMs !== undefined && nowMs - this.lastAskedMs[part] < UPDATE_INTERVALS_MS[part]) return false;
 
-    this.updatedMs[part] = nowMs ?? 0;
+    this.lastAskedMs[part] = nowMs ?? 0;
     return true;
   }
 
-  /** Sends the pending move to the worker, if there is one, and updates every part. */
-  private sendMoveAndUpdate(): void {
-    const { pendingMove, source } = this;
-    this.pendingMove = null;
-    void this.update(source && pendingMove?.(source));
+  /** Sends the pending jump to the worker, if there is one, and updates every part. */
+  private sendJumpAndUpdate(): void {
+    const { pendingJump, source } = this;
+    this.pendingJump = null;
+    void this.update(source && pendingJump?.(source));
   }
 }

@@ -17,10 +17,10 @@ type SharedRun = Pick<Demo, 'recording' | 'from'> & Partial<Demo>;
  *
  * `isOwn` is whether this reader's own page has written the link.
  */
-export async function replay(figure: Figure, demo: SharedRun, isOwn: boolean): Promise<void> {
+export async function replay(figure: Figure, demo: SharedRun, { isOwn }: { isOwn: boolean }): Promise<void> {
   const { run } = figure;
   const source = run.source!;
-  const { recording, from, view = null, part = { node: 0 }, choices = {}, inspected = null } = demo;
+  const { recording, from: sharedFrame, view = null, part = { node: 0 }, choices = {}, inspected = null } = demo;
   const wanted = {
     overview: true,
     focus: view ? { ...part, view } : undefined,
@@ -41,9 +41,10 @@ export async function replay(figure: Figure, demo: SharedRun, isOwn: boolean): P
   const end = await waitForSnapshot();
 
   // The sender's run becomes a part of the script, so that Start over returns to it.
-  if (shouldKeepRun(demo, end, isOwn)) await source.call('keepRun', wordsOf(demo, end.scene.text.title));
+  if (shouldWriteRunIntoScript(demo, end, isOwn))
+    await source.call('keepRun', legacyWordsOf(demo, end.scene.text.title));
 
-  await source.call('seek', from);
+  await source.call('seek', sharedFrame);
   let snapshot = await waitForSnapshot();
   if (demo.hash !== snapshot.scene.hash) {
     figure.notice = 'This is not the run that was shared. Another release made the link, or it was changed on its way.';
@@ -57,8 +58,8 @@ export async function replay(figure: Figure, demo: SharedRun, isOwn: boolean): P
   }
 
   // A demo of a whole cluster needs the playground's charts and command line. Any other demo is a plain figure.
-  const isWhole = snapshot.scene.picture.servers[0]?.stats !== undefined;
-  figure.isInPlayground = opensAtStart ? isWhole : demo.hasDrawer === true;
+  const isWholeCluster = snapshot.scene.picture.servers[0]?.stats !== undefined;
+  figure.isInPlayground = opensAtStart ? isWholeCluster : demo.hasDrawer === true;
   // The figure counts as changed by the reader, because it no longer shows just its own script.
   figure.changes = 1;
 
@@ -70,10 +71,11 @@ export async function replay(figure: Figure, demo: SharedRun, isOwn: boolean): P
 }
 
 /** Whether the recorded run should be written into the script. `end` is the snapshot of its last moment. */
-function shouldKeepRun({ recording, title, captions }: SharedRun, end: Snapshot, isOwn: boolean): boolean {
+function shouldWriteRunIntoScript({ recording, title, captions }: SharedRun, end: Snapshot, isOwn: boolean): boolean {
   const hasMoves = recording.inputs.length > 0 || recording.pins.length > 0 || Boolean(recording.twin);
   const hasWordsBesideScript = Boolean(title || captions?.length);
-  return hasWordsBesideScript || (hasMoves && !isOwn && !hasCaptions(end));
+  const isOthersPlainRun = hasMoves && !isOwn && !hasCaptions(end);
+  return hasWordsBesideScript || isOthersPlainRun;
 }
 
 function hasCaptions({ overview }: Snapshot): boolean {
@@ -81,7 +83,7 @@ function hasCaptions({ overview }: Snapshot): boolean {
 }
 
 /** The title and the captions that a link of release 0.4 has beside its script. */
-function wordsOf({ title = '', captions = [] }: Partial<Demo>, scriptTitle: string): Words {
+function legacyWordsOf({ title = '', captions = [] }: Partial<Demo>, scriptTitle: string): Words {
   const converted = captions.map(([frame, text]) => ({ frame, text }));
   return { title: title.trim() || scriptTitle, captions: converted.filter(({ text }) => text.trim()) };
 }

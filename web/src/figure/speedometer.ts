@@ -7,20 +7,20 @@ const WINDOW_MS = 2_000;
 const PAUSE_MS = 500;
 
 export class Speedometer {
-  private start = { ms: 0, frame: 0, speed: 0 };
+  private windowStart = { ms: 0, frame: 0, speed: 0 };
   private lastMs = 0;
   private share = 1;
 
   /** Takes the frame that is shown now. Returns the share of the speed that was reached in the last full window. */
   measure(nowMs: number, frame: number, speed: number): number {
-    const { start } = this;
-    const wasInterrupted = nowMs - this.lastMs > PAUSE_MS || frame < start.frame || speed !== start.speed;
+    const { windowStart } = this;
+    const wasInterrupted = nowMs - this.lastMs > PAUSE_MS || frame < windowStart.frame || speed !== windowStart.speed;
     this.lastMs = nowMs;
-    if (!wasInterrupted && nowMs - start.ms < WINDOW_MS) return this.share;
+    if (!wasInterrupted && nowMs - windowStart.ms < WINDOW_MS) return this.share;
 
-    const wanted = ((nowMs - start.ms) / 1_000) * FRAMES_PER_SECOND * speed;
-    this.share = wasInterrupted ? 1 : Math.min((frame - start.frame) / wanted, 1);
-    this.start = { ms: nowMs, frame, speed };
+    const expectedFrames = ((nowMs - windowStart.ms) / 1_000) * FRAMES_PER_SECOND * speed;
+    this.share = wasInterrupted ? 1 : Math.min((frame - windowStart.frame) / expectedFrames, 1);
+    this.windowStart = { ms: nowMs, frame, speed };
     return this.share;
   }
 }

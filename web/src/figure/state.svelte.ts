@@ -42,7 +42,7 @@ export class Figure implements Adjuster {
   /** How often the reader has changed the run. */
   changes = $state(0);
   /** Settles once the scene shows all edits of the title and the captions. */
-  private edited = Promise.resolve();
+  private pendingEdits = Promise.resolve();
   /** Whether the reader has edited the title or the captions, and so is the author of a demo. */
   private hasEdited = false;
 
@@ -51,9 +51,9 @@ export class Figure implements Adjuster {
   /** Whether a slider changes the cluster as it runs. Otherwise, the run begins anew with that value. */
   readonly isLive = $derived(this.isFree || this.game !== null);
   /** Whether the sliders do not show the latest move yet. */
-  readonly isAdjusting = $derived(Boolean(this.game?.pending) || this.run.isWorking);
+  readonly isAdjusting = $derived(Boolean(this.game?.unansweredCalls) || this.run.isWorking);
   /** Whether the figure shows a whole cluster, as the tabs of the playground do. Only then do servers have `stats`. */
-  readonly isWhole = $derived(this.run.scene?.picture.servers[0]?.stats !== undefined);
+  readonly isWholeCluster = $derived(this.run.scene?.picture.servers[0]?.stats !== undefined);
   /** Whether generated clients send requests. */
   readonly hasLoad = $derived(
     this.run.overview?.sliders.some(({ name, position }) => name === 'requests' && position > 0) ?? false,
@@ -63,28 +63,27 @@ export class Figure implements Adjuster {
   readonly isRecorded = $derived(this.run.overview?.is_recorded ?? false);
   readonly captions = $derived(this.run.overview?.captions ?? []);
   /** The captions before the reader's first change. The others describe another run. */
-  readonly trueCaptions = $derived(this.captions.slice(0, this.run.overview?.true_captions));
+  readonly validCaptions = $derived(this.captions.slice(0, this.run.overview?.true_captions));
 
   /**
    * Carries out the reader's gestures on the stage: as moves in a game, and otherwise as commands. A gesture is a verb
-   * and the things that it acts `on`.
+   * and its operands, such as the name of a server.
    */
   readonly hand: Hand = {
-    can: (verb, ...on) => {
-      if (this.game) return this.game.offers([verb, ...on].join(' '));
+    can: (verb, ...operands) => {
+      if (this.game) return this.game.offers([verb, ...operands].join(' '));
       // Saving is not offered if the script has other uses for the key, and so names no value to save.
       return verb !== 'write' || Boolean(this.run.scene?.value);
     },
-    make: (verb, ...on) => {
-      if (this.game) this.game.make([verb, ...on].join(' '));
-      else this.give(fillIn(ACTS[verb].command, [...on, this.run.scene?.value ?? '']));
+    make: (verb, ...operands) => {
+      if (this.game) this.game.make([verb, ...operands].join(' '));
+      else this.runCommands(fillIn(ACTS[verb].command, [...operands, this.run.scene?.value ?? '']));
     },
     inspect: (inspected) => this.run.inspect(inspected),
   };
 
-  /** Carries out commands of the reader. */
-  give(...commands: string[]): void {
-    this.change();
+  runCommands(...commands: string[]): void {
+    this.noteChange();
     void this.run.act((source) => Promise.all(commands.map((command) => source.call('act', command))));
   }
 
@@ -96,14 +95,15 @@ export class Figure implements Adjuster {
     if (this.game) return this.game.make(`set ${slider} ${value}`);
 
     // A replay would make the author's captions false, so it is avoided. Two cases need it anyway: an earlier replay
-    // already holds a slider at a value, or this slider sets a variable in the text of the script (`vary`).
-    const needsReplay = Boolean(this.run.scene?.held) || this.script.includes(`vary ${slider} `);
+    // has pinned a slider to a value, or this slider sets a variable in the text of the script (`vary`).
+    const isAnySliderPinned = Boolean(this.run.scene?.held);
+    const needsReplay = isAnySliderPinned || this.script.includes(`vary ${slider} `);
     const isAuthoring = this.hasEdited && this.captions.length > 0;
-    if (this.isFree || (isAuthoring && !needsReplay)) return this.give(`slide ${slider} ${value}`);
+    if (this.isFree || (isAuthoring && !needsReplay)) return this.runCommands(`slide ${slider} ${value}`);
 
-    this.change();
+    this.noteChange();
     this.run.resume();
-    this.run.travel((source) => source.call('pin', slider, value));
+    this.run.requestJump((source) => source.call('pin', slider, value));
   }
 
   /** Shows the reader why an act is not possible. */
@@ -112,14 +112,14 @@ export class Figure implements Adjuster {
   }
 
   /** Starts a twin: a copy of the run in which a slider has this value. Without a slider, ends the twin. */
-  compare(slider?: string, value = 0): void {
-    this.change();
-    this.run.travel((source) => source.call('setTwin', slider, value));
+  setTwin(slider?: string, value = 0): void {
+    this.noteChange();
+    this.run.requestJump((source) => source.call('setTwin', slider, value));
   }
 
   /** Plays the script from its beginning, with the sliders where the reader has put them. */
   playScript(): void {
-    this.change();
+    this.noteChange();
     this.run.resume();
     void this.run.act((source) => source.call('playScript'));
   }
@@ -128,7 +128,7 @@ export class Figure implements Adjuster {
   startOver(step = this.run.scene?.text.step ?? 0): void {
     if (this.game) return this.game.undo(ALL_MOVES);
 
-    this.change();
+    this.noteChange();
     this.run.resume();
     void this.run.act((source) => source.call('open', step));
     // A recorded run waits at its start. If the step changes, `Playback.show` sees to that.
@@ -140,7 +140,7 @@ export class Figure implements Adjuster {
     const caption = this.captions[index];
     if (caption === undefined) return;
 
-    if (index >= this.trueCaptions.length) this.startOver();
+    if (index >= this.validCaptions.length) this.startOver();
     this.run.seek(caption.frame);
   }
 
@@ -149,7 +149,7 @@ export class Figure implements Adjuster {
     this.hasEdited = true;
 
     // Each edit starts from the result of the one before, which the worker may not have sent yet.
-    this.edited = this.edited.then(() => {
+    this.pendingEdits = this.pendingEdits.then(() => {
       const { title = '', captions = this.captions } = edit({ title: this.heading, captions: this.captions });
       const words = { title: title.trim() || this.heading, captions: captions.filter(({ text }) => text.trim()) };
 
@@ -165,17 +165,17 @@ export class Figure implements Adjuster {
     this.changes += 1;
   }
 
-  /** Plays on, until the scene has more events than `marks`. A recording waits at each caption, and at its end. */
+  /** Plays on, until the scene has more than `marks` marks. A recording waits at each caption, and at its end. */
   play(marks?: number): void {
     const { frame = 0, length = 0 } = this.run.scene ?? {};
     // `length` is the number of frames that exist already. Beyond them, the run is live and has no known end.
     const end = frame < length ? length : Infinity;
-    const nextCaption = this.trueCaptions.find((caption) => caption.frame > frame);
+    const nextCaption = this.validCaptions.find((caption) => caption.frame > frame);
     this.run.playTo(nextCaption?.frame ?? end, marks);
   }
 
-  /** Plays to the next event. Returns false if the figure has no more to show. */
-  forward(): boolean {
+  /** Returns false if the figure has no more to show. */
+  playToNextMark(): boolean {
     const { scene } = this.run;
     if (scene === null || this.run.isWorking) return true;
 
@@ -189,16 +189,17 @@ export class Figure implements Adjuster {
     if (!waitsForButton) return false;
 
     this.playScript();
-    this.play(0);
+    const marksAtStart = 0;
+    this.play(marksAtStart);
     return true;
   }
 
-  /** Returns to the previous event. Returns false at the beginning. */
-  back(): boolean {
+  /** Returns false at the beginning. */
+  returnToPreviousMark(): boolean {
     const { scene, overview } = this.run;
     if (!scene?.frame) return false;
 
-    // The target is the event before the latest one. Its effect shows one frame after its mark.
+    // The target is the mark before the latest one. The effect of an event shows one frame after its mark.
     const previous = overview?.marks.findLast(
       ({ number, frame }) => number + 1 < scene.marks && frame + 1 < scene.frame,
     );
@@ -211,7 +212,7 @@ export class Figure implements Adjuster {
     const { run, entry } = this;
     if (this.game) return packSolution(this.game.solution);
 
-    const { view, part, choices, inspected } = run;
+    const { view, viewSubject: part, choices, inspected } = run;
     // `from` is the current frame, and `hash` is the hash of the run up to there. The link also names the `build`, so
     // that the release which made it can still open it.
     const { recording, from, hash, build } = await run.source!.call('moment');
@@ -228,7 +229,7 @@ export class Figure implements Adjuster {
 
   /** The fragment for other people. Its demo also has the moves that were made after the last caption. */
   async sharedFragment(): Promise<string> {
-    await this.edited;
+    await this.pendingEdits;
     const script = this.captions.length > 0 ? await this.scriptWithRun() : undefined;
     return this.fragment(script);
   }
@@ -236,7 +237,7 @@ export class Figure implements Adjuster {
   /** The text for the editor. It includes the reader's changes, unless these have made a caption untrue. */
   async scriptToEdit(): Promise<string> {
     if (this.game || this.changes === 0) return this.script;
-    if (this.trueCaptions.length === this.captions.length) return this.scriptWithRun();
+    if (this.validCaptions.length === this.captions.length) return this.scriptWithRun();
 
     const { recording } = await this.run.source!.call('moment');
     return recording.source;
@@ -244,11 +245,11 @@ export class Figure implements Adjuster {
 
   /** The script with the current run written into it, and without the captions that are no longer true. */
   private scriptWithRun(): Promise<string> {
-    return this.run.source!.call('scriptWith', { title: this.heading, captions: this.trueCaptions });
+    return this.run.source!.call('scriptWith', { title: this.heading, captions: this.validCaptions });
   }
 
   /** Notes that the reader has changed the run. */
-  change(): void {
+  noteChange(): void {
     this.notice = '';
     this.panel = null;
     this.changes += 1;

@@ -15,9 +15,10 @@ export function walk(figure: Figure, direction: 1 | -1): void {
 
   // A step without a button has no script to play, and just runs on. Previous could never get past its beginning. So
   // unless the reader has changed that run, go straight to the neighbouring figure.
-  const isEndless = !scene.text.button && figure.changes === 0 && !figure.isInPlayground && !figure.isRecorded;
+  const isUnchangedBookFigure = figure.changes === 0 && !figure.isInPlayground && !figure.isRecorded;
+  const isEndless = !scene.text.button && isUnchangedBookFigure;
   if (!isEndless) {
-    const hasMoved = direction > 0 ? figure.forward() : figure.back();
+    const hasMoved = direction > 0 ? figure.playToNextMark() : figure.returnToPreviousMark();
     if (hasMoved) return;
   }
 
@@ -40,21 +41,21 @@ function neighbourInBook(figure: Figure, step: number, direction: 1 | -1) {
 /**
  * Plays on to the next caption, or to the end.
  *
- * If the reader has changed the run, only the captions before that change still describe it: the `trueCaptions`. After
+ * If the reader has changed the run, only the captions before that change still describe it: the `validCaptions`. After
  * the last of them, this returns to the recorded run, at its next caption.
  */
 function nextCaption(figure: Figure): void {
-  const { captions, trueCaptions } = figure;
+  const { captions, validCaptions } = figure;
   const { frame = 0, length = 0 } = figure.run.scene ?? {};
-  const hasCaptionAhead = trueCaptions.some((caption) => caption.frame > frame);
+  const hasCaptionAhead = validCaptions.some((caption) => caption.frame > frame);
 
-  if (!hasCaptionAhead && trueCaptions.length < captions.length) figure.goToCaption(trueCaptions.length);
+  if (!hasCaptionAhead && validCaptions.length < captions.length) figure.goToCaption(validCaptions.length);
   else if (frame < length) figure.play();
 }
 
 function previousCaption(figure: Figure): void {
   const frame = figure.run.scene?.frame ?? 0;
-  const previous = figure.trueCaptions.findLastIndex((caption) => caption.frame < frame);
+  const previous = figure.validCaptions.findLastIndex((caption) => caption.frame < frame);
 
   if (previous < 0) figure.startOver();
   else figure.goToCaption(previous);

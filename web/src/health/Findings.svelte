@@ -6,14 +6,14 @@
   interface Props {
     findings: Finding[];
     /** Whether a headline above has said what the first finding is. */
-    isHeaded?: boolean;
+    omitsFirstSummary?: boolean;
     /** Shows only what concerns one of these members. */
     about?: number[];
   }
-  const { findings, isHeaded = false, about }: Props = $props();
+  const { findings, omitsFirstSummary = false, about }: Props = $props();
 
   /** The findings that have no cause themselves, each with its effects. `cause` is an index in `findings`. */
-  const causes = $derived(
+  const rootCauses = $derived(
     findings
       .map((finding, index) => ({ ...finding, effects: findings.filter(({ cause }) => cause === index) }))
       .filter((finding) => finding.cause == null && [finding, ...finding.effects].some(isRelevant)),
@@ -25,11 +25,11 @@
 </script>
 
 <ul aria-label="Findings">
-  {#each causes as { summary, consequence, advice, evidence, effects }, index (index)}
+  {#each rootCauses as { summary, consequence, advice, evidence, effects }, index (index)}
     <li>
       <details>
         <summary>
-          {#if index > 0 || !isHeaded}<b>{summary}</b>{/if}
+          {#if index > 0 || !omitsFirstSummary}<b>{summary}</b>{/if}
           {consequence}
           {advice}
           <span class="link">{effects.length > 0 ? `${count(effects.length, 'effect')}, and why` : 'Why?'}</span>

@@ -5,19 +5,20 @@
 
   const { diagnosis }: { diagnosis: Diagnosis } = $props();
   const { headline, findings, members } = $derived(diagnosis);
-  const safe = $derived(
+  const isHeadlineAFinding = $derived(findings.some(({ summary }) => headline.startsWith(summary)));
+  const safeToStop = $derived(
     members.filter((member) => member.safe_to_stop && member.presence !== 'silent').map(({ name }) => name),
   );
 </script>
 
 <p><b>{headline}</b></p>
-<Findings {findings} isHeaded={findings.some(({ summary }) => headline.startsWith(summary))} />
+<Findings {findings} omitsFirstSummary={isHeadlineAFinding} />
 <p>
-  {#if safe.length === 0}
+  {#if safeToStop.length === 0}
     No running member is safe to stop.
-  {:else if safe.length === members.length}
+  {:else if safeToStop.length === members.length}
     Any one member is safe to stop.
   {:else}
-    Safe to stop, one at a time: {safe.join(', ')}.
+    Safe to stop, one at a time: {safeToStop.join(', ')}.
   {/if}
 </p>

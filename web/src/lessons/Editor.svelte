@@ -7,7 +7,7 @@
   // A lesson consists of steps. A "demo" is a lesson with a recorded run: lines that give moves and captions a time.
   import type { Board, Text } from 'kv-wasm';
   import { onMount, untrack } from 'svelte';
-  import { forPlayers, isChallenge } from '../challenges/solution';
+  import { withoutSpoilers, isChallenge } from '../challenges/solution';
   import Stage from '../stage/Stage.svelte';
   import { entryNamed, textOf } from '../state/course';
   import { pack } from '../state/link-encoding';
@@ -61,8 +61,8 @@
   let field: HTMLTextAreaElement;
   let timer: number | undefined;
 
-  const noun = $derived(isChallenge(source) ? 'challenge' : 'lesson');
-  const sampleLines = $derived(noun === 'lesson' ? LESSON_LINES : CHALLENGE_LINES);
+  const scriptKind = $derived(isChallenge(source) ? 'challenge' : 'lesson');
+  const sampleLines = $derived(scriptKind === 'lesson' ? LESSON_LINES : CHALLENGE_LINES);
   const status = $derived.by(() => {
     if (preview.error) return '';
     return preview.verdict ? `✓ ${preview.verdict}` : 'Checking…';
@@ -71,10 +71,11 @@
   onMount(() => {
     // The moves and captions of a demo follow the lines that prepare its cluster, so the field scrolls to them. Their
     // height in the field is estimated from their offset in the text.
-    const recorded = source.search(RECORDED_LINE);
-    if (recorded > 0) field.scrollTop = (field.scrollHeight * recorded) / source.length - field.clientHeight / 2;
+    const recordingOffset = source.search(RECORDED_LINE);
+    if (recordingOffset > 0)
+      field.scrollTop = (field.scrollHeight * recordingOffset) / source.length - field.clientHeight / 2;
 
-    void preview.check(source, firstStep());
+    void preview.check(source, { shownStep: stepToOpen() });
     return () => {
       clearTimeout(timer);
       preview.stop();
@@ -82,9 +83,9 @@
   });
 
   /** The step to open, counted from 0. For a demo, that is the step with its recorded run. */
-  function firstStep(): number {
-    const recorded = source.search(RECORDED_LINE);
-    const preparation = source.slice(0, Math.max(recorded, 0));
+  function stepToOpen(): number {
+    const recordingOffset = source.search(RECORDED_LINE);
+    const preparation = source.slice(0, Math.max(recordingOffset, 0));
     return preparation.match(STEP_ENDS)?.length ?? 0;
   }
 
@@ -96,7 +97,7 @@
   }
 
   /** Writes the text into the address, and returns its packed form. */
-  async function save(): Promise<string> {
+  async function saveInAddress(): Promise<string> {
     clearTimeout(timer);
     const packed = await pack(source);
     history.replaceState(history.state, '', `#write=${packed}`);
@@ -107,25 +108,26 @@
     clearTimeout(timer);
     preview.stop();
     timer = window.setTimeout(() => {
-      void save();
-      void preview.check(source, stepAtCursor());
+      void saveInAddress();
+      void preview.check(source, { shownStep: stepAtCursor() });
     }, SAVE_DELAY_MS);
   }
 
   /** Opens the text as its readers would see it, or else selects the line with its first mistake. */
-  async function play() {
-    const packed = await save();
+  async function checkAndPlay() {
+    const packed = await saveInAddress();
     // The preview has a verdict only if the current text has already passed the check.
-    const isCorrect = preview.verdict !== '' || (await preview.check(source, 0));
+    let isCorrect = preview.verdict !== '';
+    if (!isCorrect) isCorrect = await preview.check(source, { shownStep: 0 });
 
     if (!isCorrect) {
-      selectLine(preview.line);
-    } else if (noun === 'lesson') {
+      selectLine(preview.errorLine);
+    } else if (scriptKind === 'lesson') {
       // Steps in an address are counted from 1.
-      location.assign(`#own=${packed}/${firstStep() + 1}`);
+      location.assign(`#own=${packed}/${stepToOpen() + 1}`);
     } else {
       // Players must not get the solution with the link.
-      location.assign(`#challenge=${await pack(forPlayers(source))}`);
+      location.assign(`#challenge=${await pack(withoutSpoilers(source))}`);
     }
   }
 
@@ -146,14 +148,14 @@
 
   /** Opens another text at a new address, so that Back returns to this one. */
   async function leaveFor(screen: 'write' | 'grade', text: string) {
-    await save();
+    await saveInAddress();
     location.assign(`#${screen}=${await pack(text)}`);
   }
 </script>
 
 <main>
   <div class="text">
-    <h1>Write a {noun}</h1>
+    <h1>Write a {scriptKind}</h1>
     <p class="examples">
       Start from
       {#each EXAMPLES as [label, entry] (label)}
@@ -162,7 +164,7 @@
     </p>
     <textarea
       class="script"
-      aria-label="Text of the {noun}"
+      aria-label="Text of the {scriptKind}"
       spellcheck="false"
       bind:value={source}
       bind:this={field}
@@ -172,8 +174,8 @@
       <p role="status">{status}</p>
     </div>
     <div class="actions">
-      <button class="main" onclick={play}>Check and play</button>
-      {#if noun === 'challenge'}<button class="link" onclick={() => leaveFor('grade', source)}>
+      <button class="main" onclick={checkAndPlay}>Check and play</button>
+      {#if scriptKind === 'challenge'}<button class="link" onclick={() => leaveFor('grade', source)}>
           Grade solutions
         </button>{/if}
     </div>
@@ -196,7 +198,7 @@
           {line}
         </dt>
         <dd>{meaning}</dd>{/each}
-      <dt>docs/{noun}s.md</dt>
+      <dt>docs/{scriptKind}s.md</dt>
       <dd>This file in kv’s source has all the rest.</dd>
     </dl>
   </aside>

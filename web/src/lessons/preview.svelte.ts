@@ -1,6 +1,6 @@
 /** Previews and checks the text in the editor. It uses a worker of its own, because a check may take a long time. */
 import type { Board, Caption, Scene } from 'kv-wasm';
-import { isChallenge, unplayed } from '../challenges/solution';
+import { isChallenge, emptySolution } from '../challenges/solution';
 import { Simulated } from '../source/simulated';
 import { messageOf } from '../state/format';
 
@@ -11,12 +11,12 @@ export class Preview {
   verdict = $state('');
   error = $state('');
   /** The line of the mistake, counted from 1; 0 if it has none. */
-  line = 0;
+  errorLine = 0;
 
   private worker: Simulated | undefined;
 
   /** Shows a challenge, or a step of a lesson, and then checks all of it. Returns whether it has no mistake. */
-  async check(source: string, step: number): Promise<boolean> {
+  async check(source: string, { shownStep }: { shownStep: number }): Promise<boolean> {
     this.stop();
     const worker = new Simulated();
     this.worker = worker;
@@ -24,8 +24,8 @@ export class Preview {
     try {
       // Only a challenge has a `game`. `as_written` switches off the safeguard that its text asks to go without.
       const game = await (isChallenge(source)
-        ? worker.call('challenge', unplayed(source), 'as_written')
-        : worker.call('start', source, step));
+        ? worker.call('challenge', emptySolution(source), 'as_written')
+        : worker.call('start', source, shownStep));
 
       // The worker answers with a frame number until it has reached the moment that is to be shown.
       let snapshot = await worker.look({ overview: true });
@@ -40,7 +40,7 @@ export class Preview {
       }
     } catch (thrown) {
       this.error = messageOf(thrown);
-      this.line = thrown instanceof Error && typeof thrown.cause === 'number' ? thrown.cause : 0;
+      this.errorLine = thrown instanceof Error && typeof thrown.cause === 'number' ? thrown.cause : 0;
     }
     return this.error === '';
   }

@@ -16,16 +16,19 @@
   /** The group whose pages are listed. The table of contents is in no group, and lists the first. */
   const openGroup = $derived(group ?? manual.groups[0]);
 
-  const order = $derived([{ text: 'Contents', address: 'manual/' }, ...manual.groups.flatMap(({ links }) => links)]);
-  const position = $derived(order.findIndex(isHere));
-  const previous = $derived(order[position - 1]);
-  const next = $derived(order[position + 1]);
+  const readingOrder = $derived([
+    { text: 'Contents', address: 'manual/' },
+    ...manual.groups.flatMap(({ links }) => links),
+  ]);
+  const position = $derived(readingOrder.findIndex(isHere));
+  const previous = $derived(readingOrder[position - 1]);
+  const next = $derived(readingOrder[position + 1]);
 
   const headings = $derived(page.sections.filter(({ tag }) => tag === 'h2'));
   const listsHeadings = $derived(headings.length >= HEADINGS_MIN);
 </script>
 
-{#snippet sections()}{#each headings as { id, name } (id)}<a href="#{id}">{name}</a>{/each}{/snippet}
+{#snippet headingLinks()}{#each headings as { id, name } (id)}<a href="#{id}">{name}</a>{/each}{/snippet}
 
 <Banner {root} isManual />
 <div class="manual">
@@ -33,7 +36,7 @@
     {#if group}
       <div class="place">
         <p><a href="{root}manual/">Manual</a> › {group.name}</p>
-        {#if listsHeadings}<details><summary>On this page</summary>{@render sections()}</details>{/if}
+        {#if listsHeadings}<details><summary>On this page</summary>{@render headingLinks()}</details>{/if}
       </div>
     {/if}
     <article>{@html page.html}</article>
@@ -55,6 +58,6 @@
     {/each}
   </nav>
   {#if group && listsHeadings}<nav class="headings" aria-label="On this page">
-      <b>On this page</b>{@render sections()}
+      <b>On this page</b>{@render headingLinks()}
     </nav>{/if}
 </div>

@@ -17,8 +17,8 @@ export function addressOf(path: string, documents: string[]): string | null {
   if (documents.includes(path)) return `${folderOf(path)}/`;
   if (path.startsWith('docs/images/')) return path.replace('docs', 'manual');
 
-  // A link to a script leads to its place in the book. The path of an entry begins with `./`.
-  const entry = ENTRIES.find((known) => path === `web/lessons/${known.path.slice(2)}`);
+  // A link to a script leads to its place in the book.
+  const entry = ENTRIES.find((known) => path === `web/lessons/${known.path.slice('./'.length)}`);
   if (entry === undefined) return null;
   if (entry.kind === 'challenge') return `book/#challenge/${entry.name}`;
   return sectionOf(entry) ?? figureAddress(entry.name, 0);

@@ -48,7 +48,7 @@ interface LinkContext {
 }
 
 /** The documents in which each row of a table defines the name in its first cell. */
-const DEFINING = /^docs\/(reference\/|glossary)/;
+const DOCUMENTS_WITH_DEFINING_ROWS = /^docs\/(reference\/|glossary)/;
 /** A link without a scheme. The groups are its path and its anchor, which may be empty. */
 const RELATIVE_LINK = /^([^:#]+)(#.*|)$/;
 
@@ -63,7 +63,7 @@ export function readPage(path: string, text: string, documents: string[]): Page 
 
   const firstParagraph = tokens.findIndex(({ tag }) => tag === 'p');
   // The token after the opening tag holds the paragraph's text.
-  const summary = plain(tokens[firstParagraph + 1]!.children);
+  const summary = plainText(tokens[firstParagraph + 1]!.children);
   const html = markdown.renderer.render(tokens, markdown.options, {});
   return { folder: folderOf(path), title: sections[0]!.name, summary, html, sections };
 }
@@ -76,11 +76,12 @@ function readSections(tokens: Token[], context: LinkContext): Section[] {
   let section!: Section;
 
   for (const [index, token] of tokens.entries()) {
-    const isRow = token.type === 'tr_open' && tokens[index + 1]?.tag === 'td' && DEFINING.test(context.from);
+    const isRow =
+      token.type === 'tr_open' && tokens[index + 1]?.tag === 'td' && DOCUMENTS_WITH_DEFINING_ROWS.test(context.from);
     if (isRow || token.type === 'heading_open') {
       // In a row, the opening tag of the first cell comes before the name.
       const nameToken = tokens[index + (isRow ? 2 : 1)]!;
-      const name = plain(nameToken.children);
+      const name = plainText(nameToken.children);
       // The anchors of headings must equal GitHub's. The prefix keeps a row from using up the anchor of a heading.
       const id = slugger.slug(isRow ? `row ${name}` : name);
 
@@ -93,7 +94,7 @@ function readSections(tokens: Token[], context: LinkContext): Section[] {
     if (token.type === 'table_close') section = sections.findLast(({ tag }) => tag !== 'tr')!;
 
     if (token.content) {
-      const text = token.children ? plain(token.children) : token.content;
+      const text = token.children ? plainText(token.children) : token.content;
       section.text += `${text}\n`;
     }
     section.links.push(...rewriteLinks(token.children ?? [], context));
@@ -115,7 +116,7 @@ function rewriteLinks(tokens: Token[], { from, documents, excerpts }: LinkContex
     const path = posix.join(posix.dirname(from), decodeURI(relative));
     // An image is a single token. The text of a link reaches to its closing token.
     const end = isImage ? start : tokens.findIndex(({ type }, index) => index > start && type === 'link_close');
-    const text = plain(tokens.slice(start, end));
+    const text = plainText(tokens.slice(start, end));
     const address = addressOf(path, documents);
 
     if (address !== null) {
@@ -142,6 +143,6 @@ function namesFile(text: string, path: string): boolean {
 }
 
 /** The text of inline tokens, without markup. */
-function plain(tokens: Token[] | null): string {
+function plainText(tokens: Token[] | null): string {
   return (tokens ?? []).map(({ type, content }) => (type === 'softbreak' ? ' ' : content)).join('');
 }

@@ -12,37 +12,37 @@
     sliders: Setting[];
     show: (view: View) => void;
     /** Carries out the command of a card's offer, which is a button for a fault that makes the sliders matter. */
-    give?: (command: string) => void;
+    runCommands?: (command: string) => void;
   }
-  const { adjuster, cards, sliders, show, give }: Props = $props();
-  let touched = $state('');
+  const { adjuster, cards, sliders, show, runCommands }: Props = $props();
+  let touchedTitle = $state('');
 
   function slidersOf(card: Card) {
     return card.sliders.flatMap((name) => sliders.find((slider) => slider.name === name) ?? []);
   }
 
   function touch({ title, view }: Card) {
-    touched = title;
+    touchedTitle = title;
     if (view) show(view);
   }
 </script>
 
 {#each cards as card (card.title)}
-  {@const own = slidersOf(card)}
-  {#if own.length > 0}
+  {@const cardSliders = slidersOf(card)}
+  {#if cardSliders.length > 0}
     <section
-      class:touched={touched === card.title}
+      class:touched={touchedTitle === card.title}
       aria-label={card.title}
       onpointerdown={() => touch(card)}
       onfocusin={() => touch(card)}>
       <header>
         <h2>{card.title}</h2>
-        {#if card.offer && give}
+        {#if card.offer && runCommands}
           {@const { label, help, command } = card.offer}
-          <button title={help} onclick={() => give(command)}>{label}</button>
+          <button title={help} onclick={() => runCommands(command)}>{label}</button>
         {/if}
       </header>
-      {#each own as slider (slider.name)}<Slider {adjuster} {slider} isRow />{/each}
+      {#each cardSliders as slider (slider.name)}<Slider {adjuster} {slider} isRow />{/each}
       {#if card.effect.text}<p class:harm={card.effect.tone === 'old'}>{card.effect.text}</p>{/if}
     </section>
   {/if}

@@ -27,26 +27,26 @@
   }
   const { charts, samples, recent, twin, acts, span, position, positionText, length, seek, children }: Props = $props();
   /** The width of the axis in pixels. 600 stands in until the axis is measured. */
-  let width = $state(600);
+  let axisWidth = $state(600);
 
   const shownSamples = $derived(within(samples, span));
   const twinSamples = $derived(within(twin?.samples ?? [], span));
   const shownActs = $derived(acts.filter(({ frame }) => span.from <= frame && frame <= span.to));
   /** An SVG path with a vertical line at each act. Both of its coordinates go from 0 to 1. */
-  const marks = $derived(shownActs.map(({ frame }) => `M${placeOf(frame, span).toFixed(4)} 0V1`).join(''));
+  const actMarksPath = $derived(shownActs.map(({ frame }) => `M${placeOf(frame, span).toFixed(4)} 0V1`).join(''));
 
   /**
    * The parts of the text beside a chart. "5 ms, 20 ms" becomes "5 ms" and ", 20 ms". With a twin, there is only room
    * for the first number of each run: "5 ms" and ", twin 7 ms".
    */
-  function figuresOf(chart: Chart<Sample>): string[] {
-    const partsOf = (sample: Sample) => chart.figure(sample).split(/(?=, )/);
-    const own = partsOf(recent);
-    if (!twin) return own;
+  function numberPartsOf(chart: Chart<Sample>): string[] {
+    const partsOf = (sample: Sample) => chart.numberText(sample).split(/(?=, )/);
+    const ownParts = partsOf(recent);
+    if (!twin) return ownParts;
 
     // "3 of 64" becomes "3".
     const twinNumber = partsOf(twin.recent)[0]!.replace(/ of .*/, '');
-    return [own[0]!, `, twin ${twinNumber}`];
+    return [ownParts[0]!, `, twin ${twinNumber}`];
   }
 
   /** Goes to the frame under the thumb, which cannot pass the end of the run. */
@@ -64,27 +64,27 @@
     <div class="chart">
       <div class="number">
         <span class="name">{twin ? chart.name.replace(' and p99', '') : chart.name}</span><span class="short">
-          {chart.short}
+          {chart.shortName}
         </span>
         <output
           aria-live="off"
           aria-label={chart.name}
           style:color={chart.warns?.(recent) ? `var(--${chart.colour})` : undefined}>
-          {#each figuresOf(chart) as part, index (index)}<span>{part}</span>{/each}
+          {#each numberPartsOf(chart) as part, index (index)}<span>{part}</span>{/each}
         </output>
       </div>
-      <Plot {chart} samples={shownSamples} {twinSamples} {span} {marks} />
+      <Plot {chart} samples={shownSamples} {twinSamples} {span} marks={actMarksPath} />
     </div>
   {/each}
 
-  <div class="axis" bind:clientWidth={width}>
-    <svg viewBox="0 0 1 1" preserveAspectRatio="none" aria-hidden="true"><path d={marks} /></svg>
+  <div class="axis" bind:clientWidth={axisWidth}>
+    <svg viewBox="0 0 1 1" preserveAspectRatio="none" aria-hidden="true"><path d={actMarksPath} /></svg>
     <ul aria-label="Acts">
-      {#each labelsOf(shownActs, span, width) as label, index (index)}
+      {#each labelsOf(shownActs, span, axisWidth) as label, index (index)}
         <li
           style:left="{label.left}px"
           style:width="{label.width}px"
-          style:--mark="{placeOf(label.frame, span) * width - label.left}px">
+          style:--mark="{placeOf(label.frame, span) * axisWidth - label.left}px">
           {label.label}
         </li>
       {/each}

@@ -21,7 +21,7 @@
   /** The most nodes in a run of a search. */
   const NODES_MAX = 9;
   /** The topics whose sliders are not settings of the nodes, and so are not passed to a search. */
-  const OTHER_TOPICS = ['Network', 'Regions', 'Clients', 'Other clients', 'Constants', 'Rules', 'Shards', 'Lesson'];
+  const NON_NODE_TOPICS = ['Network', 'Regions', 'Clients', 'Other clients', 'Constants', 'Rules', 'Shards', 'Lesson'];
 
   let search: Search | null = null;
   let progress = $state.raw<Progress | null>(null);
@@ -40,13 +40,13 @@
   });
 
   /** "Break it for me": tries up to 40 runs. The `commands` are given first, to change the settings. */
-  function attack(...commands: string[]) {
+  function breakItForMe(...commands: string[]) {
     run.resume();
-    figure.give(...commands, 'attack runs=40');
+    figure.runCommands(...commands, 'attack runs=40');
   }
 
   function startSearch() {
-    const sliders = (run.overview?.sliders ?? []).filter(({ topic }) => !OTHER_TOPICS.includes(topic));
+    const sliders = (run.overview?.sliders ?? []).filter(({ topic }) => !NON_NODE_TOPICS.includes(topic));
     const settings = sliders.map(({ name, values, position }): [string, number] => {
       const [value] = values[position]!;
       return [name, value];
@@ -109,9 +109,9 @@
 <h3>Break it for me</h3>
 <p class="hint">A program crashes servers and cuts cables until a read is stale, and shows you the shortest way.</p>
 <div class="buttons">
-  <button class="plain-button" onclick={() => attack()}>With these settings</button>
+  <button class="plain-button" onclick={() => breakItForMe()}>With these settings</button>
   {#if run.overview?.keyspace === 'eventual'}
-    <button class="plain-button" onclick={() => attack('slide read_quorum 1', 'slide write_quorum 1')}>
+    <button class="plain-button" onclick={() => breakItForMe('slide read_quorum 1', 'slide write_quorum 1')}>
       With R = 1, W = 1
     </button>
   {/if}

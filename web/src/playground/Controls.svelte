@@ -28,17 +28,17 @@
    * script has started cannot be ended.
    */
   const canEndTwin = $derived(Boolean(scene.twin) && !/^twin /m.test(figure.script));
-  const others = $derived(overview.sliders.filter((slider) => !scriptSliders.includes(slider)));
+  const cardSliders = $derived(overview.sliders.filter((slider) => !scriptSliders.includes(slider)));
   let showsEvents = $state(false);
   let showsChecks = $state(false);
 
   function show(view: View) {
-    if (figure.isWhole && view !== figure.run.view) showView(figure, view);
+    if (figure.isWholeCluster && view !== figure.run.view) showView(figure, view);
   }
 </script>
 
 <ControlColumn
-  heading={figure.isWhole && figure.captions.length === 0 ? undefined : figure.heading}
+  heading={figure.isWholeCluster && figure.captions.length === 0 ? undefined : figure.heading}
   moreLabel="All settings, rules and faults">
   {#snippet first()}
     {#if scene.text.steps > 1}
@@ -57,12 +57,17 @@
       </div>
     {/if}
     {#if canEndTwin}
-      <button class="plain-button" onclick={() => figure.compare()}>End the twin</button>
+      <button class="plain-button" onclick={() => figure.setTwin()}>End the twin</button>
     {/if}
   {/snippet}
 
   {#snippet cards()}
-    <Cards adjuster={figure} cards={overview.cards} sliders={others} {show} give={(command) => figure.give(command)} />
+    <Cards
+      adjuster={figure}
+      cards={overview.cards}
+      sliders={cardSliders}
+      {show}
+      runCommands={(command) => figure.runCommands(command)} />
   {/snippet}
 
   {#snippet more()}

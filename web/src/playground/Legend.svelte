@@ -6,13 +6,13 @@
 
   const { figure, scene, keyspace }: { figure: Figure; scene: Scene; keyspace: Overview['keyspace'] } = $props();
 
-  const GOSSIPING = { write: 'write', read: 'read', heartbeat: 'gossip', repair: 'repair', move: 'moving data' };
-  const RAFT = { write: 'write', read: 'read', heartbeat: 'heartbeat', vote: 'vote', move: 'snapshot' };
-  const kinds = $derived(Object.entries(keyspace === 'strong' ? RAFT : GOSSIPING) as [DotKind, string][]);
+  const GOSSIP_LABELS = { write: 'write', read: 'read', heartbeat: 'gossip', repair: 'repair', move: 'moving data' };
+  const RAFT_LABELS = { write: 'write', read: 'read', heartbeat: 'heartbeat', vote: 'vote', move: 'snapshot' };
+  const kinds = $derived(Object.entries(keyspace === 'strong' ? RAFT_LABELS : GOSSIP_LABELS) as [DotKind, string][]);
   const { servers } = $derived(scene.picture);
 
   /** Cuts the first servers off: as many as are still a minority, or else one. */
-  function split() {
+  function cutOffMinority() {
     const largestMinority = Math.floor((servers.length - 1) / 2);
     const minority = servers.slice(0, Math.max(1, largestMinority));
     figure.hand.make('split', minority.map(({ name }) => name).join('-'));
@@ -28,7 +28,7 @@
       </li>
     {/each}
   </ul>
-  {#if servers.length > 1}<button class="link" onclick={split}>Split</button>{/if}
+  {#if servers.length > 1}<button class="link" onclick={cutOffMinority}>Split</button>{/if}
 </div>
 
 <style>

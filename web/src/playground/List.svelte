@@ -21,7 +21,7 @@
   const { servers, clients } = $derived<{ servers: string[]; clients: string[] }>(JSON.parse(namesAsJson));
 
   /** The sliders that affect only some keyspaces, and are hidden in the others. */
-  const KEYSPACES: Record<string, string[]> = {
+  const KEYSPACES_BY_SLIDER: Record<string, string[]> = {
     replicas: ['eventual', 'strong'],
     read_quorum: ['eventual'],
     write_quorum: ['eventual'],
@@ -31,7 +31,7 @@
 
   const { overview } = $derived(figure.run);
   const sliders = $derived(
-    overview?.sliders.filter(({ name }) => KEYSPACES[name]?.includes(overview.keyspace) ?? true) ?? [],
+    overview?.sliders.filter(({ name }) => KEYSPACES_BY_SLIDER[name]?.includes(overview.keyspace) ?? true) ?? [],
   );
   const rows = $derived(
     Object.entries(rowsOf(figure, servers, clients)).flatMap(([topic, rows]) => rows.map((row) => ({ ...row, topic }))),
@@ -42,21 +42,21 @@
     event.preventDefault();
     const on = new FormData(event.currentTarget).getAll('on').map(String);
     if (press) press();
-    else figure.give(...commands.map((command) => fillIn(command, on)));
+    else figure.runCommands(...commands.map((command) => fillIn(command, on)));
   }
 </script>
 
 <!-- A twin is a copy of the run in which the slider has another value, here an adjacent one. -->
 {#snippet setting(slider: Setting)}
-  {@const neighbour = slider.values[slider.position - 1] ?? slider.values[slider.position + 1]}
+  {@const adjacentValue = slider.values[slider.position - 1] ?? slider.values[slider.position + 1]}
   {@const example = exampleOf(slider.name)}
   <Slider adjuster={figure} {slider} />
   <p class="hint">
     {slider.help}
     {slider.position === 0 ? slider.rule_hint : ''}
-    {#if neighbour && slider.topic !== 'Lesson'}
-      {@const [value, text] = neighbour}
-      <button class="link" onclick={() => figure.compare(slider.name, value)}>Twin with {slider.label} = {text}</button>
+    {#if adjacentValue && slider.topic !== 'Lesson'}
+      {@const [value, text] = adjacentValue}
+      <button class="link" onclick={() => figure.setTwin(slider.name, value)}>Twin with {slider.label} = {text}</button>
     {/if}
     {#if example}<a class="link" href={example} aria-label="Example of {slider.label}">Example</a>{/if}
   </p>

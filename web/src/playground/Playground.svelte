@@ -2,7 +2,7 @@
   // The playground: a simulated cluster (`figure`) on the full screen, with a toolbar, charts, settings, diagrams and a
   // command line. `Screen` arranges these parts, and each snippet below fills one of them.
   //
-  // The playground's own tabs show a "whole" cluster (`isWhole`), with many keys and steady traffic. Any figure of the
+  // The playground's own tabs show a "whole" cluster, with many keys and steady traffic. Any figure of the
   // book can be opened here too. A "twin" is a copy of the run under other settings, shown beside it.
   import type { Slider } from 'kv-wasm';
   import type { Snippet } from 'svelte';
@@ -34,7 +34,7 @@
     close: (() => void) | undefined;
   }
   const { figure, scriptSliders, notices, close }: Props = $props();
-  const { run, isWhole } = $derived(figure);
+  const { run, isWholeCluster } = $derived(figure);
   const isReady = $derived(run.scene !== null && run.overview !== null);
   // Only the parts use these two, and the parts are drawn only once the figure is ready.
   const scene = $derived(run.scene!);
@@ -43,7 +43,7 @@
   /** Below this share of the chosen speed, the page says that the reader's computer is too slow. */
   const SLOW_SHARE = 0.85;
   /** The numbers of servers with which the reader can start over. */
-  const SIZES = [3, 5, 9, 30, 100];
+  const CLUSTER_SIZES = [3, 5, 9, 30, 100];
 
   const keyspace = $derived(run.overview?.keyspace);
   const tab = $derived(tabOf(keyspace ?? 'eventual'));
@@ -60,21 +60,21 @@
       : 'Click a server to crash it, or a cable to cut it.',
   );
   /** A server that is down. If its crash is the only act so far, a second hint says how to start it again. */
-  const crashed = $derived(servers.find(({ state }) => state === 'down')?.name);
+  const crashedServer = $derived(servers.find(({ state }) => state === 'down')?.name);
   const isSlow = $derived(run.isRunning && run.reachedShare < SLOW_SHARE);
   /** The share of the chosen speed that this machine reaches, in steps of 5 %. */
   const reachedPercent = $derived(Math.round(run.reachedShare * 20) * 5);
 
   /** Adds a server. If one was removed, it comes back first, with an empty disk. */
-  function add() {
+  function addServer() {
     const removed = servers.find(({ state }) => state === 'removed');
-    figure.give(removed ? `power ${removed.name}` : 'add');
+    figure.runCommands(removed ? `power ${removed.name}` : 'add');
   }
 
   /** Runs a command that the reader has typed. It can finish only while time passes, so a paused run resumes. */
   function runCommand(words: string) {
     run.resume();
-    figure.give(`kv ${words}`);
+    figure.runCommands(`kv ${words}`);
   }
 </script>
 
@@ -89,18 +89,18 @@
 {/snippet}
 
 {#snippet toolbar()}
-  {#if close && !isWhole}<button class="back" onclick={close}>← Back</button>{/if}
+  {#if close && !isWholeCluster}<button class="back" onclick={close}>← Back</button>{/if}
   <Toolbar
-    current={isWhole ? tab : undefined}
+    current={isWholeCluster ? tab : undefined}
     choose={(chosen) => turnTo(tabAddress(chosen))}
     {members}
-    add={members.length < SERVERS_MAX ? add : undefined}
-    remove={(name) => figure.give(`dismiss ${name}`)}>
+    add={members.length < SERVERS_MAX ? addServer : undefined}
+    remove={(name) => figure.runCommands(`dismiss ${name}`)}>
     <select
       aria-label="Number of servers"
       onchange={({ currentTarget }) => turnTo(tabAddress(tab, Number(currentTarget.value)))}>
       <option value="">{members.length}</option>
-      {#each SIZES as size (size)}<option value={size}>Start over with {size}</option>{/each}
+      {#each CLUSTER_SIZES as size (size)}<option value={size}>Start over with {size}</option>{/each}
     </select>
   </Toolbar>
   <Bar {figure} {scene} size="full" />
@@ -108,15 +108,15 @@
 
 {#snippet cluster()}
   {@render notices()}
-  {#if isWhole && !hasTwin}<Legend {figure} {scene} keyspace={overview.keyspace} />{/if}
+  {#if isWholeCluster && !hasTwin}<Legend {figure} {scene} keyspace={overview.keyspace} />{/if}
   <Pictures {figure} {scene} hasDiagram={hasTwin}>
-    {#if isWhole && !hasTwin}
+    {#if isWholeCluster && !hasTwin}
       <Outcome recent={overview.recent} keyspace={overview.keyspace} hasLoad={figure.hasLoad} />
     {/if}
-    {#if isWhole && figure.changes === 0 && !figure.isRecorded}
+    {#if isWholeCluster && figure.changes === 0 && !figure.isRecorded}
       <span class="invitation">{invitation}</span>
-    {:else if isWhole && overview.acts.length === 1 && crashed && figure.captions.length === 0}
-      <span class="invitation">Click {crashed} to start it again.</span>
+    {:else if isWholeCluster && overview.acts.length === 1 && crashedServer && figure.captions.length === 0}
+      <span class="invitation">Click {crashedServer} to start it again.</span>
     {/if}
     {#if isSlow}
       <span class="slow">
@@ -145,7 +145,7 @@
   parts={isReady ? { toolbar, cluster, charts, settings, views, commands } : undefined}
   waiting={notices}
   {keyspace}
-  {isWhole}
+  {isWholeCluster}
   {hasTwin} />
 
 <style>

@@ -12,37 +12,37 @@
     overview: Overview;
   }
   const { figure, scene, overview }: Props = $props();
-  const { run, isWhole, hasLoad } = $derived(figure);
+  const { run, isWholeCluster, hasLoad } = $derived(figure);
 
-  const MINUTE = 60 * FRAMES_PER_SECOND;
+  const FRAMES_PER_MINUTE = 60 * FRAMES_PER_SECOND;
   /** While the run plays, the axis moves in steps of this many frames, because each move costs a page layout. */
-  const STEP = 15;
+  const AXIS_STEP_FRAMES = 15;
   const wantsAll = $derived(run.choices['charts']?.[0] === 'all');
 
   // A demo is a run with captions.
   const isDemo = $derived(figure.captions.length > 0);
 
-  function coarse(frame: number): number {
-    return run.isRunning ? Math.ceil(frame / STEP) * STEP : frame;
+  function roundWhilePlaying(frame: number): number {
+    return run.isRunning ? Math.ceil(frame / AXIS_STEP_FRAMES) * AXIS_STEP_FRAMES : frame;
   }
 
-  const position = $derived(coarse(scene.frame));
-  const length = $derived(coarse(scene.length));
+  const position = $derived(roundWhilePlaying(scene.frame));
+  const length = $derived(roundWhilePlaying(scene.length));
 
   // The axis of a whole cluster shows the last minute, unless the run is a demo or the reader has gone further back.
-  const hasMinuteAxis = $derived(isWhole && !isDemo);
-  const showsAll = $derived(wantsAll || !hasMinuteAxis || position < length - MINUTE);
-  const from = $derived(showsAll ? 0 : Math.max(length - MINUTE, 0));
-  const to = $derived(Math.max(length, hasMinuteAxis ? MINUTE : 1));
+  const hasMinuteAxis = $derived(isWholeCluster && !isDemo);
+  const showsAll = $derived(wantsAll || !hasMinuteAxis || position < length - FRAMES_PER_MINUTE);
+  const from = $derived(showsAll ? 0 : Math.max(length - FRAMES_PER_MINUTE, 0));
+  const to = $derived(Math.max(length, hasMinuteAxis ? FRAMES_PER_MINUTE : 1));
   const span = $derived({ from, to });
 
   // The charts mark only the captions before the reader's first change. The later ones describe another run.
   const captionMarks = $derived(
-    figure.trueCaptions.map(({ frame }, index) => ({ frame, label: `Caption ${index + 1}` })),
+    figure.validCaptions.map(({ frame }, index) => ({ frame, label: `Caption ${index + 1}` })),
   );
   const acts = $derived([...overview.acts, ...captionMarks].sort((first, second) => first.frame - second.frame));
 
-  const charts = $derived(isWhole || hasLoad ? chartsOf(overview.keyspace, isWhole) : []);
+  const charts = $derived(isWholeCluster || hasLoad ? chartsOf(overview.keyspace, isWholeCluster) : []);
   // A twin is a second cluster that gets the same commands, but differs in one slider or in its rules.
   const twin = $derived(overview.twin_recent && { samples: overview.twin_samples, recent: overview.twin_recent });
 </script>
@@ -57,7 +57,7 @@
   {position}
   length={scene.length}
   seek={(frame) => run.seek(frame)}>
-  {#if hasMinuteAxis && length > MINUTE}
+  {#if hasMinuteAxis && length > FRAMES_PER_MINUTE}
     <button class="link" onclick={() => figure.choose('charts', wantsAll ? [] : ['all'])}>
       {showsAll ? 'The whole run' : 'The last minute'}
     </button>

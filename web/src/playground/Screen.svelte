@@ -28,30 +28,35 @@
     waiting: Snippet;
     keyspace: Overview['keyspace'] | undefined;
     /** Whether a whole cluster is shown, as in the playground's tabs. False for a figure of the book. */
-    isWhole?: boolean;
+    isWholeCluster?: boolean;
     /** Whether a twin is shown: a second run for comparison, such as with one setting changed. */
     hasTwin?: boolean;
   }
-  const { header, parts, waiting, keyspace, isWhole = true, hasTwin = false }: Props = $props();
+  const { header, parts, waiting, keyspace, isWholeCluster = true, hasTwin = false }: Props = $props();
 
   /** The parts of which a narrow screen shows only one at a time. */
-  const partNames = $derived(parts?.commands ? ['Settings', 'Views', 'Commands'] : ['Settings', 'Views']);
-  let chosen = $state('Settings');
+  const tabNames = $derived(parts?.commands ? ['Settings', 'Views', 'Commands'] : ['Settings', 'Views']);
+  let chosenTab = $state('Settings');
   /** The part that is shown. The chosen one may be gone, because not every cluster has commands. */
-  const part = $derived(partNames.includes(chosen) ? chosen : 'Views');
+  const shownTab = $derived(tabNames.includes(chosenTab) ? chosenTab : 'Views');
 </script>
 
 <div class="page">
   {@render header()}
   {#if parts}
-    <div class="parts" class:twinned={hasTwin} class:whole={isWhole} data-part={part} data-keyspace={keyspace}>
+    <div
+      class="parts"
+      class:twinned={hasTwin}
+      class:whole={isWholeCluster}
+      data-part={shownTab}
+      data-keyspace={keyspace}>
       <div class="toolbar">{@render parts.toolbar()}</div>
       <div class="cluster">{@render parts.cluster()}</div>
       <div class="effects">{@render parts.charts()}</div>
 
       <div class="turns" role="group" aria-label="Part of the playground">
-        {#each partNames as name (name)}
-          <button aria-pressed={part === name} onclick={() => (chosen = name)}>{name}</button>
+        {#each tabNames as name (name)}
+          <button aria-pressed={shownTab === name} onclick={() => (chosenTab = name)}>{name}</button>
         {/each}
       </div>
       <div class="causes">{@render parts.settings()}</div>

@@ -23,8 +23,8 @@
   let input: HTMLInputElement;
   let screen: HTMLElement;
   /** The lines that were entered, and the index of the one that the arrow keys have recalled. */
-  const history: string[] = [];
-  let recalled = 0;
+  const enteredLines: string[] = [];
+  let recalledIndex = 0;
 
   // The prop may be set anew in every frame, but a derived value notifies its readers only if it is another array.
   // So the effect below runs only for new output, and the reader can scroll back while the run goes on.
@@ -44,8 +44,8 @@
 
     // A pasted line may begin with the prompt and the name of the program.
     const words = line.trim().replace(/^(\$\s*)?kv(\s+|$)/, '');
-    history.push(line);
-    recalled = history.length;
+    enteredLines.push(line);
+    recalledIndex = enteredLines.length;
     line = '';
 
     // The Run button may have the focus, and disappears now that the line is empty.
@@ -58,12 +58,12 @@
     if (step === undefined) return;
 
     event.preventDefault();
-    // The index `history.length`, one past the latest entry, stands for an empty line.
-    recalled = Math.min(Math.max(recalled + step, 0), history.length);
-    line = history[recalled] ?? '';
+    // The index `enteredLines.length`, one past the latest entry, stands for an empty line.
+    recalledIndex = Math.min(Math.max(recalledIndex + step, 0), enteredLines.length);
+    line = enteredLines[recalledIndex] ?? '';
   }
 
-  function fill(example: string) {
+  function useExample(example: string) {
     line = example;
     input.focus();
   }
@@ -92,7 +92,7 @@
   </form>
   <div class="examples" role="group" aria-label="Examples">
     {#each examples as { label, command } (label)}
-      <button title={command} onclick={() => fill(command)}>{label}</button>
+      <button title={command} onclick={() => useExample(command)}>{label}</button>
     {/each}
   </div>
 </section>

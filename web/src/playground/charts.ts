@@ -18,18 +18,18 @@ type Line<S> = (sample: S) => number | null;
 
 export interface Chart<S> {
   name: string;
-  /** The chart's name on a phone. */
-  short: string;
+  /** The name on a phone. */
+  shortName: string;
   /** The name of the CSS variable with the chart's colour. */
   colour: 'good' | 'new' | 'harm' | 'old';
   /** The chart's lines, the main one first. */
   lines: Line<S>[];
   /** The scale reaches at least this high. */
-  top: number;
+  scaleMin: number;
   /** The unit after a number on the scale. */
   unit: string;
   /** The number beside the chart, for the last seconds. */
-  figure: (recent: S) => string;
+  numberText: (recent: S) => string;
   /** Whether that number is bad news. */
   warns?: (recent: S) => boolean;
 }
@@ -45,31 +45,31 @@ export const share = (part: number, all: number) => (all === 0 ? null : (100 * p
 
 export const SUCCESS: Chart<Pick<Sample, 'answered' | 'failed'>> = {
   name: 'Requests that succeed',
-  short: 'Success',
+  shortName: 'Success',
   colour: 'good',
   lines: [({ answered, failed }) => share(answered, answered + failed)],
-  top: 100,
+  scaleMin: 100,
   unit: '%',
-  figure: ({ answered, failed }) => (answered + failed === 0 ? '–' : percent(answered, answered + failed)),
+  numberText: ({ answered, failed }) => (answered + failed === 0 ? '–' : percent(answered, answered + failed)),
 };
 
 export const STALE: Chart<Pick<Sample, 'reads' | 'stale'>> = {
   name: 'Stale reads',
-  short: 'Stale reads',
+  shortName: 'Stale reads',
   colour: 'harm',
   lines: [({ stale, reads }) => share(stale, reads)],
-  top: 10,
+  scaleMin: 10,
   unit: '%',
-  figure: ({ stale, reads }) => (reads === 0 ? '–' : percent(stale, reads)),
+  numberText: ({ stale, reads }) => (reads === 0 ? '–' : percent(stale, reads)),
   warns: ({ stale }) => stale > 0,
 };
 
 /** The chart of stale reads in `causal`, which allows them, so that they are not shown as harm. */
-export const OUTDATED: typeof STALE = { ...STALE, name: 'Reads that miss a write', short: 'Missed', colour: 'old' };
+export const OUTDATED: typeof STALE = { ...STALE, name: 'Reads that miss a write', shortName: 'Missed', colour: 'old' };
 
 /** The highest value that a chart must have room for. */
 export function highestOf<S>(chart: Chart<S>, samples: S[]): number {
-  let highest = chart.top;
+  let highest = chart.scaleMin;
   for (const sample of samples) {
     for (const line of chart.lines) highest = Math.max(highest, line(sample) ?? 0);
   }
@@ -110,20 +110,20 @@ export function pathsOf<S extends Period>(
 
   // The points of the current segment, and the frame at which it begins.
   let points: string[] = [];
-  let start = span.from;
+  let segmentStart = span.from;
 
   for (const [index, sample] of samples.entries()) {
     const value = line(sample);
-    const begins = samples[index - 1]?.frame ?? span.from;
+    const periodStart = samples[index - 1]?.frame ?? span.from;
     if (value === null) continue;
 
     // In SVG, y grows downwards: 0 is the top of the scale, and 1 is the baseline.
     const y = (1 - value / top).toFixed(3);
     if (points.length === 0) {
-      start = begins;
-      points.push(`${x(begins)} ${y}`);
+      segmentStart = periodStart;
+      points.push(`${x(periodStart)} ${y}`);
     }
-    points.push(`${x((begins + sample.frame) / 2)} ${y}`);
+    points.push(`${x((periodStart + sample.frame) / 2)} ${y}`);
 
     const next = samples[index + 1];
     const segmentGoesOn = next !== undefined && line(next) !== null;
@@ -133,7 +133,7 @@ export function pathsOf<S extends Period>(
     // For the area, `V1` goes down to the baseline, `H` back to the start, and `Z` closes the shape.
     const segment = `M${points.join('L')}H${x(sample.frame)}`;
     paths.line += segment;
-    paths.area += `${segment}V1H${x(start)}Z`;
+    paths.area += `${segment}V1H${x(segmentStart)}Z`;
     points = [];
   }
   return paths;
@@ -150,6 +150,8 @@ const LABEL_MARGIN = 8;
 /** The width of an ordinary letter in a label, and the padding on both sides together, in pixels. */
 const LETTER_WIDTH = 6.4;
 const LABEL_PADDING = 16;
+/** The room between two labels, in pixels. */
+const LABEL_GAP = 2;
 
 /**
  * Places the labels of acts on an axis of this many pixels, from the latest to the earliest. Each label must cover the
@@ -171,8 +173,7 @@ export function labelsOf(acts: Act[], span: Span, axisWidth: number): Label[] {
     if (leavesAxis || missesMark) continue;
 
     labels.push({ ...act, left, width });
-    // Leave two pixels between labels.
-    freeUpTo = left - 2;
+    freeUpTo = left - LABEL_GAP;
   }
   return labels;
 }

@@ -14,29 +14,29 @@ interface Subject extends Pick<Overview, 'key' | 'keyspace' | 'printed'> {
 }
 
 export function examplesOf({ key, prefix, keyspace, printed }: Subject): Example[] {
-  const word = asWord(key || 'tea');
-  const puts = printed.filter(({ kind, text }) => kind === 'command' && text.startsWith('kv put')).length;
-  const value = VALUES[puts % VALUES.length]!;
+  const quotedKey = asShellWord(key || 'tea');
+  const putCount = printed.filter(({ kind, text }) => kind === 'command' && text.startsWith('kv put')).length;
+  const value = VALUES[putCount % VALUES.length]!;
 
   // A context file that has seen nothing replaces nothing, so each sibling gets a new one.
-  const special = {
-    eventual: { label: 'sibling', command: `kv put ${word} ${value} --context client${puts}` },
-    causal: { label: 'context', command: `kv get ${word} --context ann --addr n2` },
-    strong: { label: 'if absent', command: `kv put ${word} ${value} --if-absent` },
+  const keyspaceExample = {
+    eventual: { label: 'sibling', command: `kv put ${quotedKey} ${value} --context client${putCount}` },
+    causal: { label: 'context', command: `kv get ${quotedKey} --context ann --addr n2` },
+    strong: { label: 'if absent', command: `kv put ${quotedKey} ${value} --if-absent` },
   }[keyspace];
 
   return [
-    { label: 'put', command: `kv put ${word} ${value}` },
-    { label: 'get', command: `kv get ${word}` },
-    { label: 'delete', command: `kv delete ${word}` },
+    { label: 'put', command: `kv put ${quotedKey} ${value}` },
+    { label: 'get', command: `kv get ${quotedKey}` },
+    { label: 'delete', command: `kv delete ${quotedKey}` },
     { label: 'scan', command: `kv scan ${prefix}` },
-    special,
+    keyspaceExample,
     { label: 'status', command: 'kv status' },
     { label: 'help', command: 'kv help' },
   ];
 }
 
 /** A text as one word of a shell. */
-function asWord(text: string): string {
+function asShellWord(text: string): string {
   return /^[^\s'"\\#]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }

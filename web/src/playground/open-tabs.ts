@@ -10,14 +10,14 @@ export class OpenTabs {
   /** The run for an address: the one that its tab has kept, or a new one. `previous` is the figure shown so far. */
   turnTo(address: RunAddress & { kind: 'play' }, previous: Figure | null): Figure {
     const keyspace = previous?.run.overview?.keyspace;
-    if (previous?.isWhole && keyspace && !previous.run.failure) this.runs.set(tabOf(keyspace), previous);
+    if (previous?.isWholeCluster && keyspace && !previous.run.failure) this.runs.set(tabOf(keyspace), previous);
 
     const kept = this.runs.get(address.tab);
     this.runs.delete(address.tab);
     if (kept && address.servers === null) return kept;
 
     // An address with a number of servers always starts a new cluster.
-    kept?.run.attach(null);
+    kept?.run.close();
     return open(address);
   }
 
@@ -26,7 +26,7 @@ export class OpenTabs {
   }
 
   close(): void {
-    for (const figure of this.runs.values()) figure.run.attach(null);
+    for (const figure of this.runs.values()) figure.run.close();
     this.runs.clear();
   }
 }

@@ -20,24 +20,30 @@ export interface Row {
   press?: () => void;
 }
 
-/** A row whose button gives these commands. `on` says what `$1` and `$2` stand for. */
-function row(on: NonNullable<Row['on']>, label: string, help: string, ...commands: string[]): Row {
-  return { on, label, help, commands };
+/** A row about one server. */
+function serverRow(label: string, command: string, help = ''): Row {
+  return { on: ['server'], label, help, commands: [command] };
 }
 
 /** A row that gives its command for both directions of a cable. `@` in the command stands for the two ends. */
-function cable(label: string, help: string, command: string): Row {
-  return row(['server', 'server'], label, help, command.replace('@', '$1 $2'), command.replace('@', '$2 $1'));
+function cableRow(label: string, command: string, help: string): Row {
+  const commands = [command.replace('@', '$1 $2'), command.replace('@', '$2 $1')];
+  return { on: ['server', 'server'], label, help, commands };
 }
 
-export const REMOVE = row(['server'], 'Remove', 'It hands its keys over first.', 'dismiss $1');
+export const REMOVE = serverRow('Remove', 'dismiss $1', 'It hands its keys over first.');
 
-export const CABLE_FAULTS = [
-  row(['server', 'server'], 'Cut one way', 'No message gets from the first server to the second.', 'cut $1 $2'),
-  cable('Slow cable', 'Each message takes 500 ms.', 'link @ latency=500ms'),
-  cable('Very slow cable', 'Each message takes 2 s.', 'link @ latency=2s'),
-  cable('Lossy cable', 'Half of the messages are lost.', 'link @ lose=0.5'),
-  cable('Usual cable', 'It becomes like the others again.', 'unlink @'),
+export const CABLE_FAULTS: Row[] = [
+  {
+    on: ['server', 'server'],
+    label: 'Cut one way',
+    help: 'No message gets from the first server to the second.',
+    commands: ['cut $1 $2'],
+  },
+  cableRow('Slow cable', 'link @ latency=500ms', 'Each message takes 500 ms.'),
+  cableRow('Very slow cable', 'link @ latency=2s', 'Each message takes 2 s.'),
+  cableRow('Lossy cable', 'link @ lose=0.5', 'Half of the messages are lost.'),
+  cableRow('Usual cable', 'unlink @', 'It becomes like the others again.'),
 ];
 
 /** A task that all clients carry out together. */
@@ -91,9 +97,7 @@ const TASKS: Task[] = [
 
 /** The faults of a server's clock and disk. The simulator says which there are. */
 export function machineFaults(overview: Overview | null): Row[] {
-  return (overview?.faults ?? []).map(([name, label, help]) =>
-    row(['server'], capitalized(label), help, `fault $1 ${name}`),
-  );
+  return (overview?.faults ?? []).map(([name, label, help]) => serverRow(capitalized(label), `fault $1 ${name}`, help));
 }
 
 /** Shows a diagram. If possible, it is about a running server that owns the key which the reader follows. */
@@ -112,24 +116,24 @@ export function rowsOf(figure: Figure, servers: string[], clients: string[]): Re
       { label: 'No view', press: () => showView(figure, null) },
     ],
     'Faults of servers': [
-      ...[ACTS.freeze, ACTS.split, ACTS.wipe].map(({ label, command }) => row(['server'], label, '', command)),
+      ...[ACTS.freeze, ACTS.split, ACTS.wipe].map(({ label, command }) => serverRow(label, command)),
       ...machineFaults(run.overview),
     ],
     'Faults of cables': CABLE_FAULTS,
     Members: [REMOVE],
     Clients: clientRows(clients),
     Regions: [
-      row([], 'Two regions', '', regionsCommand(['east', 'west'], servers)),
-      row([], 'Three regions', '', regionsCommand(['east', 'west', 'south'], servers)),
-      row([], 'Zones as regions', '', 'regions zones'),
-      row([], 'No regions', '', 'regions'),
+      { label: 'Two regions', commands: [regionsCommand(['east', 'west'], servers)] },
+      { label: 'Three regions', commands: [regionsCommand(['east', 'west', 'south'], servers)] },
+      { label: 'Zones as regions', commands: ['regions zones'] },
+      { label: 'No regions', commands: ['regions'] },
     ],
   };
 }
 
 /** The rows that give orders to these clients. Without any, the only row adds one. */
 function clientRows(clients: string[]): Row[] {
-  if (clients.length === 0) return [row(['server'], 'Add a phone', '', 'clients phone@$1')];
+  if (clients.length === 0) return [serverRow('Add a phone', 'clients phone@$1')];
 
   // Each key is an order that a client understands, and each value begins the label of its button.
   const orderLabels = {
@@ -138,23 +142,25 @@ function clientRows(clients: string[]): Row[] {
     cut: ACTS.split.label,
     reconnect: 'Reconnect',
   };
-  const orderRows = Object.entries(orderLabels).map(([order, label]) =>
-    row(['client'], `${label} a client`, '', `$1: ${order}`),
-  );
+  const orderRows = Object.entries(orderLabels).map(([order, label]): Row => ({
+    on: ['client'],
+    label: `${label} a client`,
+    commands: [`$1: ${order}`],
+  }));
 
   // A task first stops whatever the clients were doing.
   const stops = clients.map((name) => `${name}: stop`);
   const taskRows = TASKS.map(({ label, help, keys, firstOrder, otherOrder }) => {
     const orders = clients.map((name, index) => `${name}: ${index === 0 ? firstOrder : otherOrder}`);
-    return row([], label, help, ...stops, `show ${keys}`, ...orders);
+    return { label, help, commands: [...stops, `show ${keys}`, ...orders] };
   });
 
   return [
-    row(['client', 'server'], 'Connect', '', 'clients $1@$2'),
-    row(['client'], ACTS.delete.label, '', ACTS.delete.command),
+    { on: ['client', 'server'], label: 'Connect', commands: ['clients $1@$2'] },
+    { on: ['client'], label: ACTS.delete.label, commands: [ACTS.delete.command] },
     ...orderRows,
     ...taskRows,
-    row([], 'Stop the clients', '', ...stops),
+    { label: 'Stop the clients', commands: stops },
   ];
 }
 

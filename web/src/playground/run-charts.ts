@@ -6,36 +6,36 @@ const duration = (ms: number) => (ms < 1_000 ? `${ms} ms` : `${(ms / 1_000).toFi
 
 const LATENCY: Chart<Sample> = {
   name: 'Latency, median and p99',
-  short: 'Latency',
+  shortName: 'Latency',
   colour: 'new',
   lines: [
     ({ answered, median_ms }) => (answered ? median_ms : null),
     ({ answered, p99_ms }) => (answered ? p99_ms : null),
   ],
-  top: 10,
+  scaleMin: 10,
   unit: 'ms',
-  figure: ({ answered, median_ms, p99_ms }) => (answered ? `${duration(median_ms)}, ${duration(p99_ms)}` : '–'),
+  numberText: ({ answered, median_ms, p99_ms }) => (answered ? `${duration(median_ms)}, ${duration(p99_ms)}` : '–'),
 };
 
 const MISSING_COPIES: Chart<Sample> = {
   name: 'Keys short of a copy',
-  short: 'Lack a copy',
+  shortName: 'Lack a copy',
   colour: 'old',
   lines: [({ short_keys }) => short_keys],
-  top: 10,
+  scaleMin: 10,
   unit: 'keys',
-  figure: ({ short_keys, keys }) => `${short_keys} of ${keys}`,
+  numberText: ({ short_keys, keys }) => `${short_keys} of ${keys}`,
   warns: ({ short_keys }) => short_keys > 0,
 };
 
 const LAG: Chart<Sample> = {
   name: 'Lag of replicas',
-  short: 'Lag',
+  shortName: 'Lag',
   colour: 'old',
   lines: [({ lag_ms }) => lag_ms],
-  top: 200,
+  scaleMin: 200,
   unit: 'ms',
-  figure: ({ lag_ms }) => duration(lag_ms),
+  numberText: ({ lag_ms }) => duration(lag_ms),
   // Some lag is normal, because each write needs time to reach the replicas. `short_keys` counts the keys whose lag is
   // longer than the network's latency explains, so the chart warns only if there is such a key.
   warns: ({ short_keys }) => short_keys > 0,
@@ -43,22 +43,22 @@ const LAG: Chart<Sample> = {
 
 const TERM: Chart<Sample> = {
   name: 'Term',
-  short: 'Term',
+  shortName: 'Term',
   colour: 'new',
   lines: [({ term }) => (term === 0 ? null : term)],
-  top: 4,
+  scaleMin: 4,
   unit: '',
-  figure: ({ term }) => (term === 0 ? '–' : String(term)),
+  numberText: ({ term }) => (term === 0 ? '–' : String(term)),
 };
 
 const LEADERLESS: Chart<Sample> = {
   name: 'Time without a leader',
-  short: 'No leader',
+  shortName: 'No leader',
   colour: 'old',
   lines: [({ leaderless_ms, observed_ms }) => share(leaderless_ms, observed_ms)],
-  top: 100,
+  scaleMin: 100,
   unit: '%',
-  figure: ({ leaderless_ms, observed_ms }) => {
+  numberText: ({ leaderless_ms, observed_ms }) => {
     if (observed_ms === 0) return '–';
 
     const observedSeconds = Math.max(Math.round(observed_ms / 1_000), 1);
@@ -68,8 +68,8 @@ const LEADERLESS: Chart<Sample> = {
 };
 
 /** The charts of a run. Copies are counted only in a whole cluster, so only that gets the charts of its keyspace. */
-export function chartsOf(keyspace: Overview['keyspace'], isWhole: boolean): Chart<Sample>[] {
-  if (!isWhole) return [SUCCESS, LATENCY, STALE];
-  const own = { eventual: [STALE, MISSING_COPIES], causal: [LAG, OUTDATED], strong: [TERM, LEADERLESS] };
-  return [SUCCESS, LATENCY, ...own[keyspace]];
+export function chartsOf(keyspace: Overview['keyspace'], isWholeCluster: boolean): Chart<Sample>[] {
+  if (!isWholeCluster) return [SUCCESS, LATENCY, STALE];
+  const byKeyspace = { eventual: [STALE, MISSING_COPIES], causal: [LAG, OUTDATED], strong: [TERM, LEADERLESS] };
+  return [SUCCESS, LATENCY, ...byKeyspace[keyspace]];
 }

@@ -34,30 +34,29 @@ export class Search {
   /** The workers that have not been closed. */
   private pool: Simulator[];
   /** The latest seed that a worker has been given. */
-  private seed: number;
+  private lastSeed: number;
   private isStopped = false;
 
   constructor(
     /** The cluster, the faults and the guarantees of each run. */
     readonly attack: Attack,
-    /** Starts a worker. */
-    start: () => Simulator,
-    workers: number,
+    startWorker: () => Simulator,
+    workerCount: number,
     private readonly changed: (progress: Progress) => void,
     /** How many seeds earlier searches have tried. This one continues with the next seed. */
-    tried = 0,
+    seedsTried = 0,
   ) {
-    this.seed = tried;
+    this.lastSeed = seedsTried;
     this.progress = {
       phase: 'trying',
-      runs: tried,
-      limit: tried + RUNS_MAX,
+      runs: seedsTried,
+      limit: seedsTried + RUNS_MAX,
       found: null,
       script: null,
       error: '',
     };
-    this.pool = Array.from({ length: Math.max(1, workers) }, start);
-    for (const worker of this.pool) void this.work(worker);
+    this.pool = Array.from({ length: Math.max(1, workerCount) }, startWorker);
+    for (const worker of this.pool) void this.trySeeds(worker);
   }
 
   /** Ends the search as soon as possible. A failing run that was already found is kept. */
@@ -66,12 +65,12 @@ export class Search {
     if (this.progress.phase === 'trying') this.end({ phase: 'nothing' });
   }
 
-  /** Tries seeds on one worker until the search ends. All workers do this at once, and share the counter `seed`. */
-  private async work(worker: Simulator): Promise<void> {
+  /** Tries seeds on one worker until the search ends. All workers do this at once, and share the counter `lastSeed`. */
+  private async trySeeds(worker: Simulator): Promise<void> {
     try {
-      while (this.progress.phase === 'trying' && this.seed < this.progress.limit) {
-        this.seed += 1;
-        const attempt = await worker.call('attack', this.attack, this.seed);
+      while (this.progress.phase === 'trying' && this.lastSeed < this.progress.limit) {
+        this.lastSeed += 1;
+        const attempt = await worker.call('attack', this.attack, this.lastSeed);
         if (this.progress.phase !== 'trying') return;
 
         this.update({ runs: this.progress.runs + 1 });
@@ -103,8 +102,8 @@ export class Search {
     this.end({ phase: 'found', script: await worker.call('script') });
   }
 
-  private end(last: Partial<Progress>): void {
-    this.progress = { ...this.progress, ...last };
+  private end(finalChanges: Partial<Progress>): void {
+    this.progress = { ...this.progress, ...finalChanges };
     for (const worker of this.pool) worker.close();
     this.pool = [];
     this.changed(this.progress);

@@ -42,28 +42,33 @@ export class Finder {
   find(query: string): Found {
     const isMatch = ({ match }: Result) => match !== 'guess';
     const inBook = this.book.find(query);
-    const book = inBook.filter(isMatch);
-    const manual = this.manual?.find(query).filter(isMatch) ?? [];
+    const bookMatches = inBook.filter(isMatch);
+    const manualMatches = this.manual?.find(query).filter(isMatch) ?? [];
 
-    const named = this.#referencesIn(query, book);
-    if (named.length + book.length + manual.length === 0) {
+    const references = this.#referencesIn(query, bookMatches);
+    if (references.length + bookMatches.length + manualMatches.length === 0) {
       return { results: inBook.slice(0, BOOK_MAX), areGuesses: true };
     }
 
     // The manual's long pages match most queries. So guesses from the book are added even if the manual has matches.
-    const guessesWanted = Math.max(BOOK_MIN - book.length, 0);
+    const guessesWanted = Math.max(BOOK_MIN - bookMatches.length, 0);
     const guesses = inBook.filter((result) => !isMatch(result)).slice(0, guessesWanted);
-    const ordered = [...named, ...book.slice(0, BOOK_MAX), ...manual.slice(0, MANUAL_MAX), ...guesses];
+    const ordered = [
+      ...references,
+      ...bookMatches.slice(0, BOOK_MAX),
+      ...manualMatches.slice(0, MANUAL_MAX),
+      ...guesses,
+    ];
 
-    const isFirst = (result: Result) => ordered.find(({ address }) => address === result.address) === result;
-    return { results: ordered.filter(isFirst), areGuesses: false };
+    const isFirstWithAddress = (result: Result) => ordered.find(({ address }) => address === result.address) === result;
+    return { results: ordered.filter(isFirstWithAddress), areGuesses: false };
   }
 
   /** The commands, options, settings, codes and metrics that a query names, the most specific first. */
-  #referencesIn(query: string, book: Result[]): Result[] {
+  #referencesIn(query: string, bookMatches: Result[]): Result[] {
     const typed = query.toLowerCase().trim().replace(/\s+/g, ' ');
     // A command may lack its `kv`, as in "backup", unless the book knows that word too.
-    const asCommand = book.length > 0 ? undefined : `kv ${typed}`;
+    const asCommand = bookMatches.length > 0 ? undefined : `kv ${typed}`;
 
     const references = this.manual?.passages.filter(({ address }) => address.startsWith('manual/reference/')) ?? [];
     return references

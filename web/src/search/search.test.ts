@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import type { Picture } from 'kv-wasm';
 import { expect, test } from 'vitest';
 import { loadCore, readDocuments, readLessons } from '../../build/core';
-import { outline } from '../book/outline';
+import { readChapter } from '../book/outline';
 import { play } from '../book/play';
 import { passagesOfBook, TOPICS } from '../book/topics';
 import { passagesOf, readManual } from '../manual/manual';
@@ -18,7 +18,7 @@ const read = (path: string) => readFileSync(new URL(`../../../${path}`, import.m
 const core = await loadCore();
 const lessons = [...readLessons('txt')].filter(([path]) => !/^(settings|challenges)/.test(path));
 const played = new Map(lessons.map(([path, text]) => [path, play(core, path, text)]));
-const chapters = [...readLessons('md')].map(([path, text]) => outline(path, text, played));
+const chapters = [...readLessons('md')].map(([path, text]) => readChapter(path, text, played));
 
 const book = await TextIndex.of(passagesOfBook(chapters));
 const finder = new Finder(book, await TextIndex.of(passagesOf(readManual(readDocuments()))));

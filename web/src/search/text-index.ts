@@ -119,21 +119,21 @@ export class TextIndex {
   /** Scores the passage with this index, and decides in which way it matches. */
   #rate(id: number, words: QueryWord[]): Candidate {
     const passage = this.passages[id]!;
-    const total = weightOf(words);
-    const share = weightOf(words.filter(({ scores }) => scores.has(id))) / total;
-    const named = bestName(this.#names[id]!, words);
-    const nameWeight = named?.weight ?? 0;
+    const queryWeight = weightOf(words);
+    const share = weightOf(words.filter(({ scores }) => scores.has(id))) / queryWeight;
+    const nameInQuery = bestName(this.#names[id]!, words);
+    const nameWeight = nameInQuery?.weight ?? 0;
 
     let match: Result['match'] = share >= MATCHING_SHARE ? 'text' : 'guess';
-    if (named && nameWeight >= Math.min(NAME_SHARE * total, NAME_WEIGHT)) match = 'name';
+    if (nameInQuery && nameWeight >= Math.min(NAME_SHARE * queryWeight, NAME_WEIGHT)) match = 'name';
 
     const textScore = words.reduce((sum, { scores }) => sum + (scores.get(id) ?? 0), 0);
-    const nameFactor = 1 + (NAME_BONUS * nameWeight) / total;
+    const nameFactor = 1 + (NAME_BONUS * nameWeight) / queryWeight;
     return {
       passage,
       score: textScore * share * nameFactor * importanceOf(passage),
-      isQuestion: words.length > 1 && nameWeight < total,
-      result: resultOf(passage, named?.term ?? passage.term, match),
+      isQuestion: words.length > 1 && nameWeight < queryWeight,
+      result: resultOf(passage, nameInQuery?.term ?? passage.term, match),
     };
   }
 
@@ -142,7 +142,7 @@ export class TextIndex {
     const typed = [...new Set(split(query))].filter((word) => stemOf(word) !== null).slice(0, WORDS_MAX);
 
     return typed.map((word, place) => {
-      const hits = this.#lookUp(word, place === typed.length - 1);
+      const hits = this.#lookUp(word, { isLast: place === typed.length - 1 });
       const rarity = Math.log(1 + this.passages.length / Math.max(hits.length, 1));
       return {
         // The stems that the index has matched. They differ from the typed word if it was completed or corrected.
@@ -154,23 +154,26 @@ export class TextIndex {
   }
 
   /** Finds the passages with a word. Only if there are none does the word count as unfinished, or else as mistyped. */
-  #lookUp(word: string, isLast: boolean) {
+  #lookUp(word: string, { isLast }: { isLast: boolean }) {
     const exact = this.#index.search(word);
     if (exact.length > 0) return exact;
 
     // Only the last word of the query can be one that the learner is still typing.
     const completed = isLast ? this.#index.search(word, { prefix: true }) : [];
     if (completed.length > 0 || word.length < ONE_TYPO_LENGTH_MIN) return completed;
+    return this.#lookUpMistyped(word);
+  }
 
+  #lookUpMistyped(word: string) {
     // Nearly any word is a few letters from another one, so typos count only in the names of topics.
-    const near = (edits: number) => this.#index.search(word, { fuzzy: edits, fields: ['names'] });
-    const oneEdit = near(1);
+    const withinEdits = (edits: number) => this.#index.search(word, { fuzzy: edits, fields: ['names'] });
+    const oneEdit = withinEdits(1);
     if (oneEdit.length > 0) return oneEdit;
 
     // MiniSearch counts two swapped letters as two edits, but they are only one typo. So try each swap.
     const swapped = swapsOf(word).flatMap((variant) => this.#index.search(variant, { fields: ['names'] }));
     if (swapped.length > 0 || word.length < TWO_TYPOS_LENGTH_MIN) return swapped;
-    return near(2);
+    return withinEdits(2);
   }
 }
 

@@ -31,21 +31,21 @@ export function diff(old: unknown, next: unknown): Patch {
 }
 
 /** Applies a patch to a copy of `old`, which shares all unchanged parts with it. */
-export function patched(old: unknown, patch: Patch): unknown {
+export function patchedCopy(old: unknown, patch: Patch): unknown {
   if (patch === undefined) return old;
   if (Array.isArray(patch)) return patch[0];
 
   const next = (Array.isArray(old) ? [...old] : { ...(old as Fields) }) as Fields;
-  for (const key in patch) next[key] = patched(next[key], patch[key]);
+  for (const key in patch) next[key] = patchedCopy(next[key], patch[key]);
   return next;
 }
 
-/** Like `patched`, but changes `old` in place. */
-export function mutated(old: unknown, patch: Patch): unknown {
+/** Like `patchedCopy`, but changes `old` in place. */
+export function patchInPlace(old: unknown, patch: Patch): unknown {
   if (Array.isArray(patch)) return patch[0];
 
   const fields = old as Fields;
-  for (const key in patch) fields[key] = mutated(fields[key], patch[key]);
+  for (const key in patch) fields[key] = patchInPlace(fields[key], patch[key]);
   return old;
 }
 

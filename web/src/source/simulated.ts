@@ -1,6 +1,6 @@
 /** A simulated cluster in a worker of its own, as the page sees it. `worker.ts` is the other side. */
 import { loadCore } from './load-wasm';
-import { patched } from './patch';
+import { patchedCopy } from './patch';
 import { Crashed, type Snapshot, type Wanted } from './source';
 import type { Answer, Calls } from './worker';
 // Inline, so that the page also works as a single file.
@@ -13,16 +13,16 @@ export class Simulated {
   /** Settles once the worker has been sent the core, or loading that has failed. */
   private readonly started: Promise<void>;
   /** The last snapshot, to which the worker's next patch applies. */
-  private shown: Snapshot | undefined;
+  private lastSnapshot: Snapshot | undefined;
   /** The answer to all calls once the worker has failed. */
   private failure: Answer | null = null;
 
   constructor() {
     this.worker.onmessage = ({ data }: MessageEvent<Answer>) => {
-      if ('error' in data && data.crashed) this.fail(`the simulator has stopped: ${data.error}`);
+      if ('error' in data && data.crashed) this.failAllCalls(`the simulator has stopped: ${data.error}`);
       else this.pending.shift()?.(data);
     };
-    this.worker.onerror = () => this.fail('the simulator could not be started; reload the page');
+    this.worker.onerror = () => this.failAllCalls('the simulator could not be started; reload the page');
     this.started = this.sendCore();
   }
 
@@ -50,8 +50,8 @@ export class Simulated {
     const patch = await this.call('look', wanted, frames);
     if (typeof patch === 'number') return patch;
 
-    this.shown = patched(this.shown, patch) as Snapshot;
-    return this.shown;
+    this.lastSnapshot = patchedCopy(this.lastSnapshot, patch) as Snapshot;
+    return this.lastSnapshot;
   }
 
   /** Stops the worker, whatever it is doing. Pending calls are never answered. */
@@ -64,7 +64,7 @@ export class Simulated {
     try {
       core = await loadCore();
     } catch (error) {
-      return this.fail((error as Error).message);
+      return this.failAllCalls((error as Error).message);
     }
     this.worker.postMessage(core);
   }
@@ -79,7 +79,7 @@ export class Simulated {
   }
 
   /** Answers all pending and later calls with an error, and stops the worker. */
-  private fail(error: string): void {
+  private failAllCalls(error: string): void {
     this.failure ??= { error, crashed: true };
     for (const settle of this.pending.splice(0)) settle(this.failure);
     this.close();

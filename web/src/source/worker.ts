@@ -20,12 +20,14 @@ export type Answer = { value: unknown } | { error: string; cause?: unknown; cras
 const PLAY_MS = 30;
 /** For how many milliseconds one call may work on something long, such as the way to a distant moment. */
 const WORK_MS = 70;
+/** How many frames are played at once while a lesson is checked. */
+const CHECK_FRAMES = 1_000;
 /** The highest frame number, which stands for no limit. */
 const LAST_FRAME = 2 ** 32 - 1;
 
 let simulation: core.Simulation | null = null;
-/** The last snapshot that the page was sent. */
-let shown: Snapshot | undefined;
+
+let lastSentSnapshot: Snapshot | undefined;
 /** The search for a run that breaks a guarantee, if the page uses this worker for one. */
 let search: core.Search | null = null;
 
@@ -39,12 +41,12 @@ const calls = {
   },
 
   open: (step: number) => current().open(step),
-  act: (command: string) => arrived().act(command),
+  act: (command: string) => playedToTarget().act(command),
   seek: (frame: number) => current().seek(frame),
-  nextMessage: (after: number | undefined) => arrived().next_message(after, LAST_FRAME),
-  switchTo: (branch: number) => arrived().switch(branch),
+  nextMessage: (after: number | undefined) => playedToTarget().next_message(after, LAST_FRAME),
+  switchTo: (branch: number) => playedToTarget().switch(branch),
   pin: (slider: string, value: number) => current().pin(slider, value),
-  setTwin: (slider: string | undefined, value: number) => arrived().set_twin(slider, value),
+  setTwin: (slider: string | undefined, value: number) => playedToTarget().set_twin(slider, value),
   playScript: () => current().play_script(),
 
   /**
@@ -57,27 +59,27 @@ const calls = {
     if (isOnItsWay) return running.frame();
     running.play(frames, PLAY_MS);
 
-    const before = shown;
-    shown = {
+    const previous = lastSentSnapshot;
+    lastSentSnapshot = {
       scene: running.scene(),
-      overview: overview ? running.overview() : before?.overview,
-      diagram: focus ? running.diagram(focus) : before?.diagram,
-      twinDiagram: focus ? running.twin_diagram(focus) : before?.twinDiagram,
-      details: details ? running.details() : before?.details,
+      overview: overview ? running.overview() : previous?.overview,
+      diagram: focus ? running.diagram(focus) : previous?.diagram,
+      twinDiagram: focus ? running.twin_diagram(focus) : previous?.twinDiagram,
+      details: details ? running.details() : previous?.details,
       inspection: inspected && running.inspect(inspected),
     };
-    return diff(before, shown);
+    return diff(previous, lastSentSnapshot);
   },
 
   /** The recording of the run, and its current frame. */
   moment() {
-    const { frame, hash } = arrived().scene();
+    const { frame, hash } = playedToTarget().scene();
     return { recording: current().recording(), from: frame, hash, build: core.build() };
   },
 
   // The run as a script, and as a link for `kv replay`.
-  scriptWith: (words: core.Words) => arrived().script_with(words),
-  keepRun: (words: core.Words) => arrived().keep_run(words),
+  scriptWith: (words: core.Words) => playedToTarget().script_with(words),
+  keepRun: (words: core.Words) => playedToTarget().keep_run(words),
   link: () => current().link(),
 
   // These need no run: two write the script of a new cluster, and the third reads a link of `kv replay`.
@@ -103,7 +105,7 @@ const calls = {
 
     // Opening a step has played the script of the step before it. Only the script of the last step is left.
     running.play_script();
-    while (running.scene().text.phase === 'playing') running.play(1_000, Infinity);
+    while (running.scene().text.phase === 'playing') running.play(CHECK_FRAMES, Infinity);
   },
 
   // Challenges. The `Board` that their moves return says how the game stands.
@@ -140,7 +142,7 @@ function current(): core.Simulation {
 }
 
 /** Returns the run, after playing it to its target. The reader's act is meant for that frame, not one on the way. */
-function arrived(): core.Simulation {
+function playedToTarget(): core.Simulation {
   current().work(Infinity);
   return current();
 }
@@ -151,7 +153,8 @@ function answer([name, parameters]: [keyof Calls, unknown[]]): Answer {
   } catch (error) {
     // After these errors, the module cannot be used any more. A panic throws a string, which is no `Error`. A lack of
     // memory makes the module trap, which is a `RuntimeError`.
-    if (!(error instanceof Error) || error instanceof WebAssembly.RuntimeError || error instanceof RangeError) {
+    const isPanic = !(error instanceof Error);
+    if (isPanic || error instanceof WebAssembly.RuntimeError || error instanceof RangeError) {
       return { error: String(error), crashed: true };
     }
     return { error: error.message, cause: error.cause, crashed: false };

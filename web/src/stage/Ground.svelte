@@ -27,12 +27,12 @@
     followed: string;
   }
   const { picture, hand, value, marked, followed }: Props = $props();
-  // `tuned` lists the links with their own latency and loss. `written` and `read` list the servers that confirmed the
-  // latest write and answered the latest read. `messages` are drawn one by one, and `picture.traffic` only as dots.
-  const { servers, clients, messages, cuts, tuned, written, read } = $derived(picture);
+  // `messages` are drawn one by one, and `picture.traffic` only as dots. `tuned` lists the links with their own latency
+  // and loss. The quorums are those of the latest write and the latest read.
+  const { servers, clients, messages, cuts, tuned, written: writeQuorum, read: readQuorum } = $derived(picture);
 
   /** A drag of fewer pixels is not a line. */
-  const LINE_MIN = 60;
+  const LINE_MIN_PX = 60;
   /** The share of a cut cable that a message covers, so that it stops before the cut. */
   const REACH_ON_CUT = 0.4;
   /** The progress, in thousandths, from which a message that will not arrive is shown as lost. */
@@ -45,16 +45,16 @@
   const reducedMotion = new MediaQuery('prefers-reduced-motion: reduce');
   const hasReducedMotion = $derived(reducedMotion.current);
 
-  let frame: HTMLElement;
-  /** The line that the reader is drawing, in pixels from the corner of the frame. */
+  let container: HTMLElement;
+  /** The line that the reader is drawing, in pixels from the corner of the container. */
   let line = $state.raw<{ from: Point; to: Point } | null>(null);
 
-  /** The size of the frame in pixels. Only a fitted stage is measured. */
+  /** The size of the container in pixels. Only a fitted stage is measured. */
   let room = $state.raw<Point>({ x: 720, y: 420 });
   const isMeasured = $derived(isFitted(picture));
   // The picture changes with every frame, but the scenery is computed only when its key changes.
-  const key = $derived(Scenery.keyOf(picture, room));
-  const scenery = $derived(new Scenery(key));
+  const sceneryKey = $derived(Scenery.keyOf(picture, room));
+  const scenery = $derived(new Scenery(sceneryKey));
   const isDense = $derived(scenery.detail !== 'all');
 
   // This is not `$state`, because the derived value below assigns to it.
@@ -71,7 +71,7 @@
 
   // `servers` changes in every frame, but this string stays equal. So whatever shows a name is not updated each time.
   const names = $derived(servers.map(({ name }) => name).join('\n'));
-  const name = (node: number) => names.split('\n')[node] ?? '';
+  const nameOf = (node: number) => names.split('\n')[node] ?? '';
   const isCut = (a: number, b: number) => cuts.some(joins(a, b));
   const isMarkedServer = (node: number) => marked !== null && 'server' in marked && marked.server === node;
   const isMarkedMessage = (number: number) => marked !== null && 'message' in marked && marked.message === number;
@@ -97,23 +97,23 @@
   }
 
   /** What a click does to a cable, or null if the reader may only inspect it. */
-  function verbOf(a: number, b: number) {
+  function clickVerbOf(a: number, b: number) {
     const verb = isCut(a, b) ? 'repair' : 'cut';
-    return hand?.can(verb, name(a), name(b)) ? verb : null;
+    return hand?.can(verb, nameOf(a), nameOf(b)) ? verb : null;
   }
 
   function pressCable(a: number, b: number) {
-    const verb = verbOf(a, b);
-    if (verb) hand?.make(verb, name(a), name(b));
+    const verb = clickVerbOf(a, b);
+    if (verb) hand?.make(verb, nameOf(a), nameOf(b));
     else hand?.inspect({ cable: [a, b] });
   }
 
   /** The label of a cable that is cut in only one direction, or that has its own latency and loss. */
-  function remarkOf(a: number, b: number): string | undefined {
+  function cableLabelOf(a: number, b: number): string | undefined {
     const cutDirections = cuts.filter(joins(a, b));
     if (cutDirections.length === 1) {
       const [from, to] = cutDirections[0]!;
-      return `${name(from)} to ${name(to)}`;
+      return `${nameOf(from)} to ${nameOf(to)}`;
     }
 
     const [, , description] = tuned.find(joins(a, b)) ?? [];
@@ -154,30 +154,30 @@
     return scenery.styleFromSeat(client, node, CLIENT_MESSAGE_SHARE + CLIENT_MESSAGE_SHARE * shareOf(progress));
   }
 
-  /** Turns a point of the window into a point of the frame. */
-  function inFrame(x: number, y: number): Point {
-    const corner = frame.getBoundingClientRect();
+  /** Turns a point of the window into a point of the container. */
+  function inContainer(x: number, y: number): Point {
+    const corner = container.getBoundingClientRect();
     return { x: x - corner.x, y: y - corner.y };
   }
 
   function isLongEnough(from: Point, to: Point): boolean {
-    return Math.hypot(to.x - from.x, to.y - from.y) >= LINE_MIN;
+    return Math.hypot(to.x - from.x, to.y - from.y) >= LINE_MIN_PX;
   }
 
   function startLine({ target, clientX, clientY }: PointerEvent) {
     const isOnServerOrClient = (target as Element).closest('.seat') !== null;
     if (!hand?.can('split') || isOnServerOrClient) return;
 
-    const start = inFrame(clientX, clientY);
+    const start = inContainer(clientX, clientY);
     line = { from: start, to: start };
   }
 
   function extendLine({ pointerId, clientX, clientY }: PointerEvent) {
     if (!line) return;
 
-    line = { from: line.from, to: inFrame(clientX, clientY) };
+    line = { from: line.from, to: inContainer(clientX, clientY) };
     // Capturing the pointer earlier would take clicks away from the cables.
-    if (isLongEnough(line.from, line.to)) frame.setPointerCapture(pointerId);
+    if (isLongEnough(line.from, line.to)) container.setPointerCapture(pointerId);
   }
 
   function cancelLine() {
@@ -189,13 +189,13 @@
     if (!line) return;
 
     const { from } = line;
-    const to = inFrame(clientX, clientY);
+    const to = inContainer(clientX, clientY);
     line = null;
     if (!isLongEnough(from, to)) return;
 
-    const boxes = [...frame.querySelectorAll('.server')].map((server) => server.getBoundingClientRect());
-    const middles = boxes.map(({ x, y, width, height }) => inFrame(x + width / 2, y + height / 2));
-    const side = sideOf(middles, from, to).map((index) => name(scenery.nodes[index]!));
+    const boxes = [...container.querySelectorAll('.server')].map((server) => server.getBoundingClientRect());
+    const middles = boxes.map(({ x, y, width, height }) => inContainer(x + width / 2, y + height / 2));
+    const side = sideOf(middles, from, to).map((index) => nameOf(scenery.nodes[index]!));
     if (side.length > 0) hand?.make('split', side.join('-'));
   }
 </script>
@@ -206,7 +206,7 @@
   class:fitted={isMeasured}
   {@attach isMeasured && measure}
   style={scenery.sizes}
-  bind:this={frame}
+  bind:this={container}
   onpointerdown={startLine}
   onpointermove={extendLine}
   onpointerup={finishLine}
@@ -241,16 +241,16 @@
             {highestLoad}
             {followed}
             hasDisk={picture.has_keys}
-            isWritten={written.includes(node)}
-            isRead={read.includes(node)}
+            isWritten={writeQuorum.includes(node)}
+            isRead={readQuorum.includes(node)}
             isMarked={isMarkedServer(node)} />
         </div>
       {/each}
       {#each scenery.cables as [a, b] (`${a}-${b}`)}
-        {@const verb = verbOf(a, b)}
-        {@const action = `${verb ? ACTS[verb].label : 'Inspect'} the cable between ${name(a)} and ${name(b)}`}
+        {@const verb = clickVerbOf(a, b)}
+        {@const action = `${verb ? ACTS[verb].label : 'Inspect'} the cable between ${nameOf(a)} and ${nameOf(b)}`}
         {@const place = scenery.styleAlong(a, b, scenery.knobOf(a, b))}
-        {@const remark = remarkOf(a, b)}
+        {@const remark = cableLabelOf(a, b)}
         <button
           class="knob"
           class:cut={isCut(a, b)}
@@ -258,7 +258,7 @@
           style={place}
           aria-label={action}
           title={action}
-          data-move={verb && `${verb} ${name(a)} ${name(b)}`}
+          data-move={verb && `${verb} ${nameOf(a)} ${nameOf(b)}`}
           onclick={() => pressCable(a, b)}>
           {#if isCut(a, b)}<Icon name="unplug" />{:else if verb}<Icon name="scissors" />{/if}
         </button>{#if remark}
@@ -274,7 +274,7 @@
             class:lost={isLost}
             class:marked={isMarkedMessage(number)}
             tabindex="-1"
-            aria-label="Inspect “{word.text}” from {name(from)} to {name(to)}{isLost ? ', lost' : ''}"
+            aria-label="Inspect “{word.text}” from {nameOf(from)} to {nameOf(to)}{isLost ? ', lost' : ''}"
             onclick={() => hand?.inspect({ message: number })}>
             {textOf(flight, isLost)}
           </button>

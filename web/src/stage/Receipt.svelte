@@ -37,8 +37,8 @@
     if (!count || verdict === 'refused') return false;
 
     // `odd` counts the things that are lost, surplus or unconfirmed.
-    const [right, odd] = count;
-    return right + odd <= COUNT_MAX;
+    const [asExpected, odd] = count;
+    return asExpected + odd <= COUNT_MAX;
   }
 </script>
 
@@ -51,9 +51,9 @@
     {@const isStruckOut = verdict === 'missing' && !count}
     <li class={verdict} class:hurts={isHarm(line)}>
       {#if name && count && drawsEachThing(line)}
-        {@const [right, odd] = count}
+        {@const [asExpected, odd] = count}
         <span class="count" aria-hidden="true">
-          {#each { length: right + odd }, place (place)}<Icon {name} isOdd={place >= right} />{/each}
+          {#each { length: asExpected + odd }, place (place)}<Icon {name} isOdd={place >= asExpected} />{/each}
         </span>
       {/if}
       <strong>

@@ -6,7 +6,7 @@
   // less instead of shrinking its text, so most of this script decides what fits.
   import type { Server } from 'kv-wasm';
   import { count, fitted, widthOf } from '../state/format';
-  import { ACTS, clickOn, type Hand } from './acts';
+  import { ACTS, clickVerbFor, type Hand } from './acts';
   import { termClass } from './scenery';
   import type { Detail } from './fitted-plan';
   import Icon from './Icon.svelte';
@@ -58,6 +58,8 @@
   const MORE_ROOM = 2.6;
   /** The most boxes that show the answers to a quorum. */
   const SLOTS_MAX = 5;
+  /** The most letters of a name and of a zone that fit side by side. */
+  const HEAD_ROOM = { name: 3, zone: 7 };
 
   const rowRoom = $derived(ROW_ROOM[detail]);
   /** Whether there is room for values, notes and a handle. */
@@ -67,18 +69,18 @@
   const number = $derived(/\d{1,3}$/.exec(name)?.[0] ?? node + 1);
 
   /** The word for the server's state, or empty if it is up. */
-  const trouble = $derived.by(() => {
+  const stateWord = $derived.by(() => {
     if (state === 'up') return '';
     return state === 'down' ? 'crashed' : state;
   });
-  const quorums = $derived(joined([isWritten && 'written', isRead && 'read'], ' + '));
+  const quorumText = $derived(joinNonEmpty([isWritten && 'written', isRead && 'read'], ' + '));
   const values = $derived([...chips, ...proposed.map((text) => ({ text, tone: 'proposed' }))]);
 
   /** Everything about the server in words, for screen readers and for the tooltip of a tile. */
-  const label = $derived.by(() => {
-    const parts = [name, trouble, zone, ...values.map(describeValue), server.note];
+  const description = $derived.by(() => {
+    const parts = [name, stateWord, zone, ...values.map(describeValue), server.note];
     if (term !== undefined) parts.push(`term ${term}`);
-    parts.push(quorums);
+    parts.push(quorumText);
     if (slots) parts.push(`${slots.filled} of ${slots.needed} ${slots.goal}`);
     parts.push(...badges);
 
@@ -87,15 +89,15 @@
       if (stats.behind) parts.push(`${stats.behind} behind`);
     }
     if (stats?.load.length) parts.push(`${count(stats.load.at(-1)!, 'request')} per second`);
-    return joined(parts, ', ');
+    return joinNonEmpty(parts, ', ');
   });
 
   /** The small text beside the name. */
   const subtitle = $derived.by(() => {
-    if (trouble) return trouble;
+    if (stateWord) return stateWord;
     if (term !== undefined) return `term ${term}`;
 
-    const doesZoneFit = zone.length <= 7 && name.length <= 3;
+    const doesZoneFit = zone.length <= HEAD_ROOM.zone && name.length <= HEAD_ROOM.name;
     return doesZoneFit ? zone : '';
   });
 
@@ -103,7 +105,7 @@
   const note = $derived(detail === 'all' ? fullNote() : shortNote());
 
   /** The values that fit, and at least one. Long ones are shortened. */
-  const shown = $derived.by(() => {
+  const shownValues = $derived.by(() => {
     const fitting = values.slice(0, countFitting());
     const hasMore = fitting.length < values.length;
 
@@ -120,19 +122,19 @@
    * The key before a single value, as in "cart: milk", if that fits. The key is needed if the cluster has many keys,
    * which shows in its servers having `stats`. It is also needed before a bare number, to say what the number counts.
    */
-  const prefix = $derived.by(() => {
-    const value = shown[0]?.text ?? '';
+  const keyPrefix = $derived.by(() => {
+    const value = shownValues[0]?.text ?? '';
     const needsKey = stats || /^\d+$/.test(value);
-    const fits = shown.length === 1 && widthOf(`${followed}: ${value}`) <= rowRoom + 1;
+    const fits = shownValues.length === 1 && widthOf(`${followed}: ${value}`) <= rowRoom + 1;
     return followed && needsKey && fits ? `${followed}: ` : '';
   });
 
   /** What a click does, or null if it inspects the server. It always inspects a tile, which has no handle for that. */
-  const verb = $derived(detail !== 'tile' && hand?.can(clickOn(state), name) ? clickOn(state) : null);
-  const action = $derived(verb ? ACTS[verb].label : 'Inspect');
+  const clickVerb = $derived(detail !== 'tile' && hand?.can(clickVerbFor(state), name) ? clickVerbFor(state) : null);
+  const clickLabel = $derived(clickVerb ? ACTS[clickVerb].label : 'Inspect');
 
   /** Joins the parts that are neither false nor empty. */
-  function joined(parts: (string | false)[], separator: string): string {
+  function joinNonEmpty(parts: (string | false)[], separator: string): string {
     return parts.filter(Boolean).join(separator);
   }
 
@@ -145,13 +147,13 @@
     // While a server of Raft has a quorum to show, that takes the place of its note.
     const hasRaftQuorum = slots && term !== undefined;
     // The zone is left out if it already stands beside the name.
-    return joined([zone !== subtitle && zone, !hasRaftQuorum && server.note, quorums], ' · ');
+    return joinNonEmpty([zone !== subtitle && zone, !hasRaftQuorum && server.note, quorumText], ' · ');
   }
 
   /** The most important thing to say about a small server, in a word or two. */
   function shortNote(): string {
     if (stats?.behind) return `${stats.behind} behind`;
-    if (trouble) return trouble;
+    if (stateWord) return stateWord;
     if (stats?.hints) return count(stats.hints, 'hint');
     // Without Raft, the note is shortened: this drops the word "writes", and whatever follows "suspected".
     if (stats && term === undefined) return server.note.replace(/ writes?|(?<=suspected).*/, '');
@@ -185,7 +187,7 @@
   }
 
   function press() {
-    if (verb) hand?.make(verb, name);
+    if (clickVerb) hand?.make(clickVerb, name);
     else inspect();
   }
 </script>
@@ -199,13 +201,13 @@
   style:--term={state === 'up' ? colour : undefined}>
   <button
     class="press"
-    aria-label="{label}. {action}"
-    title={detail === 'tile' ? label : `${action} ${name}`}
-    data-move={verb && `${verb} ${name}`}
+    aria-label="{description}. {clickLabel}"
+    title={detail === 'tile' ? description : `${clickLabel} ${name}`}
+    data-move={clickVerb && `${clickVerb} ${name}`}
     onclick={press}></button>
   <div class="box" class:written={isWritten} class:read={isRead} aria-hidden="true">
     <div class="head" class:alone={!hasDisk && !stats && detail !== 'tile'}>
-      {#if verb && (detail === 'all' || detail === 'name')}<Icon name="power" />{/if}
+      {#if clickVerb && (detail === 'all' || detail === 'name')}<Icon name="power" />{/if}
       <b class:long={name.length > 4 && !isNumbered}>
         {isNumbered ? number : name}
       </b>
@@ -222,15 +224,17 @@
     {/if}
     {#if isLarge && hasDisk}
       <div class="disk">
-        {#each shown as { text, tone }, index (index + text)}<span class="chip {tone}">{prefix}{text}</span>{/each}
-        {#if values.length > shown.length}<small>+{values.length - shown.length}</small>{/if}
+        {#each shownValues as { text, tone }, index (index + text)}<span class="chip {tone}">
+            {keyPrefix}{text}
+          </span>{/each}
+        {#if values.length > shownValues.length}<small>+{values.length - shownValues.length}</small>{/if}
       </div>
       <!-- The bar shows how much of the election timer is left. `timer` is in thousandths. -->
       {#if timer !== undefined}<i class="timer moving" style:scale="{timer / 1_000} 1"></i>{/if}
     {/if}
   </div>
   {#if isLarge}
-    {@const hasSpareRoom = !note && shown.length < 2}
+    {@const hasSpareRoom = !note && shownValues.length < 2}
     {#if leads}<span class="crown"><Icon name="crown" /></span>{/if}
     <div class="notes" aria-hidden="true">
       <!-- A quorum is shown while it is incomplete. A complete one stays only if there is room to spare. -->

@@ -31,7 +31,7 @@
     isOutline = false,
     followed = '',
   }: Props = $props();
-  const { servers, clients, figures } = $derived(picture);
+  const { servers, clients, figures: measurements } = $derived(picture);
 
   /** The groups of servers in the outline: one for each island, which is a side of a split of the network. */
   const groups = $derived.by(() => {
@@ -41,17 +41,17 @@
   });
 
   /** The numbers above the stage. If the clients count their things with icons, only plain measurements remain here. */
-  const counts = $derived.by(() => {
+  const shownMeasurements = $derived.by(() => {
     const doClientsCount = clients.some(({ receipt }) => receipt.some(({ icon }) => icon));
-    return doClientsCount ? figures.filter(({ tone }) => tone === 'plain') : figures;
+    return doClientsCount ? measurements.filter(({ tone }) => tone === 'plain') : measurements;
   });
   const outlineDetail = $derived(servers.length > RING_SERVERS_MAX ? 'number' : 'name');
 </script>
 
 <div class="stage" class:outline={isOutline} role="group" aria-label={label} inert={!hand}>
-  {#if counts.length > 0}
+  {#if shownMeasurements.length > 0}
     <p class="figures">
-      {#each counts as { text, tone }, index (index)}<b class:harm={tone === 'old'}>{text}</b>{/each}
+      {#each shownMeasurements as { text, tone }, index (index)}<b class:harm={tone === 'old'}>{text}</b>{/each}
     </p>
   {/if}
   {#if !isOutline}<Ground {picture} {hand} {value} {marked} {followed} />

@@ -26,58 +26,58 @@
   const crackLines = $derived(scenery.islands.length > 0 ? cracks(plan, scenery.islands) : []);
   const cables = $derived(scenery.cables.filter((ends) => !ends.some(isRemoved)));
 
-  const place = (node: number) => scenery.place(form, node);
+  const placeOf = (node: number) => scenery.place(form, node);
   const nodesIn = (region: string) => scenery.nodes.filter((node) => servers[node]?.zone === region);
 
   /** The SVG path through some points. */
-  function path(...points: Point[]): string {
+  function pathThrough(...points: Point[]): string {
     return points.map(({ x, y }, index) => `${index === 0 ? 'M' : 'L'}${x} ${y}`).join('');
   }
 
   /** The path through some servers, and back to the first. The very wide stroke of `.hull` makes it surround them. */
-  function hull(nodes: number[]): string {
+  function hullPath(nodes: number[]): string {
     const closed = [...nodes, ...nodes.slice(0, 1)];
-    return path(...closed.map(place));
+    return pathThrough(...closed.map(placeOf));
   }
 
   /** Whether a server's cables fade, because no messages flow. Only servers of a whole cluster, with `stats`, do so. */
-  function isOff(node: number): boolean {
+  function isIdle(node: number): boolean {
     const server = servers[node];
     return server?.stats !== undefined && server.state !== 'up' && server.state !== 'frozen';
   }
 
   function isRemoved(node: number): boolean {
-    return isOff(node) && servers[node]?.state === 'removed';
+    return isIdle(node) && servers[node]?.state === 'removed';
   }
 
   /** The path of a cable, in two pieces if it is cut. */
-  function cable(a: number, b: number): string {
-    const from = place(a);
-    const to = place(b);
-    if (!cuts.some(joins(a, b))) return path(from, to);
+  function cablePath(a: number, b: number): string {
+    const from = placeOf(a);
+    const to = placeOf(b);
+    if (!cuts.some(joins(a, b))) return pathThrough(from, to);
 
     const knob = scenery.knobOf(a, b);
-    return path(from, between(from, to, knob - CUT_HALF)) + path(between(from, to, knob + CUT_HALF), to);
+    return pathThrough(from, between(from, to, knob - CUT_HALF)) + pathThrough(between(from, to, knob + CUT_HALF), to);
   }
 </script>
 
 <svg class={form} viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">
-  {#each regions as region (region)}<path class="hull" d={hull(nodesIn(region))} />{/each}
-  {#if written.length > 0}<path class="hull written" d={hull(written)} />{/if}
-  {#if read.length > 0}<path class="hull read" d={hull(read)} />{/if}
-  {#each crackLines as crack, index (index)}<path class="crack" d={path(...crack)} />{/each}
+  {#each regions as region (region)}<path class="hull" d={hullPath(nodesIn(region))} />{/each}
+  {#if written.length > 0}<path class="hull written" d={hullPath(written)} />{/if}
+  {#if read.length > 0}<path class="hull read" d={hullPath(read)} />{/if}
+  {#each crackLines as crack, index (index)}<path class="crack" d={pathThrough(...crack)} />{/each}
   {#each cables as [a, b] (`${a}-${b}`)}
     <!-- A cable is too thin to hit, so a wide, invisible "grip" takes the clicks. -->
     <!-- svelte-ignore a11y_click_events_have_key_events, a11y_no_static_element_interactions (its knob is a button) -->
-    <path class="grip" d={path(place(a), place(b))} onclick={() => press(a, b)} />
+    <path class="grip" d={pathThrough(placeOf(a), placeOf(b))} onclick={() => press(a, b)} />
     <path
-      class:idle={isOff(a) || isOff(b)}
+      class:idle={isIdle(a) || isIdle(b)}
       class:cut={cuts.some(joins(a, b))}
       class:apart={scenery.areApart(a, b) || scenery.joinsShards(a, b)}
-      d={cable(a, b)} />
+      d={cablePath(a, b)} />
   {/each}
   {#each clients as client, index (client.name)}
-    <path class="own" class:cut={client.cut_off} d={path(plan.seats[index]!, place(client.node))} />
+    <path class="own" class:cut={client.cut_off} d={pathThrough(plan.seats[index]!, placeOf(client.node))} />
   {/each}
 </svg>
 

@@ -22,19 +22,19 @@ export type Verb = keyof typeof ACTS;
 
 /** Carries out the reader's acts, on a simulated or a real cluster. Servers and clients are given by their names. */
 export interface Hand {
-  can(verb: Verb, ...on: string[]): boolean;
-  make(verb: Verb, ...on: string[]): void;
+  can(verb: Verb, ...operands: string[]): boolean;
+  make(verb: Verb, ...operands: string[]): void;
   inspect(inspected: Inspected): void;
 }
 
 /** What a click does to a server. */
-export function clickOn(state: State): Verb {
+export function clickVerbFor(state: State): Verb {
   if (state === 'up' || state === 'silent') return 'crash';
   if (state === 'frozen') return 'wake';
   return 'start';
 }
 
 /** Replaces `$1`, `$2` and so on in a command with these operands. */
-export function fillIn(command: string, on: string[]): string {
-  return command.replace(/\$(\d)/g, (_, place) => on[place - 1] ?? '');
+export function fillIn(command: string, operands: string[]): string {
+  return command.replace(/\$(\d)/g, (_, place) => operands[place - 1] ?? '');
 }

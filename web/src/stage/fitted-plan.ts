@@ -50,20 +50,22 @@ const TOLERANCE = 0.1;
 /** How many times wider than high a ring may be. */
 const RING_ASPECT_MAX = 1.9;
 /** In pixels: what stays free for the legend. */
-const TOP = 22;
+const LEGEND_HEIGHT = 22;
 /** How many different numbers of columns are tried for the panels. */
 const COLUMN_COUNTS_MAX = 4;
+/** How much gaps in the grid of panels weigh against a poor shape of each panel. */
+const EMPTY_GRID_WEIGHT = 3;
 
 /**
  * Returns the first plan without overlaps, or else the last one that was tried. `room` is in pixels, and `groups` has
  * every server once.
  */
-export function fittedPlan(room: Point, groups: number[][], clients: number): FittedPlan {
+export function fittedPlan(room: Point, groups: number[][], clientCount: number): FittedPlan {
   let plan: FittedPlan | undefined;
   for (const { detail, fonts } of FONTS) {
-    for (const font of fonts) {
+    for (const fontPx of fonts) {
       for (const columns of columnCounts(groups.length, room)) {
-        plan = arrange(room, font, detail, groups, columns, clients);
+        plan = arrange(room, fontPx, detail, groups, columns, clientCount);
         if (!overlaps(plan)) return plan;
       }
     }
@@ -78,8 +80,8 @@ function columnCounts(groups: number, room: Point): number[] {
     const emptyShare = 1 - groups / (rows * columns);
     const aspect = room.x / columns / (room.y / rows);
     // With the logarithm, a panel that is twice as wide as high gets the same penalty as one twice as high as wide.
-    // The factor 3 says how much gaps in the grid weigh against a poor shape.
-    return Math.abs(Math.log(aspect)) + 3 * emptyShare;
+
+    return Math.abs(Math.log(aspect)) + EMPTY_GRID_WEIGHT * emptyShare;
   };
 
   const all = Array.from({ length: groups }, (_, index) => index + 1);
@@ -89,15 +91,15 @@ function columnCounts(groups: number, room: Point): number[] {
 /** Makes the plan for one size of text, one detail and one number of columns. It computes in em. */
 function arrange(
   room: Point,
-  font: number,
+  fontPx: number,
   detail: Detail,
   groups: number[][],
   columns: number,
-  clients: number,
+  clientCount: number,
 ): FittedPlan {
-  const size = { x: room.x / font, y: room.y / font };
-  const top = TOP / font;
-  const bottom = clients > 0 ? SEAT_HEIGHT : 0;
+  const size = { x: room.x / fontPx, y: room.y / fontPx };
+  const top = LEGEND_HEIGHT / fontPx;
+  const bottom = clientCount > 0 ? SEAT_HEIGHT : 0;
   const rows = Math.ceil(groups.length / columns);
   const width = size.x / columns;
   const height = (size.y - top - bottom) / rows;
@@ -108,7 +110,7 @@ function arrange(
     height,
   }));
 
-  const label = groups.length > 1 && detail !== 'tile' ? LABEL_HEIGHT : 0;
+  const labelHeight = groups.length > 1 && detail !== 'tile' ? LABEL_HEIGHT : 0;
   const margin = detail === 'tile' ? 0.2 : 0.4;
   const hasRings = detail !== 'tile' && groups.every((group) => group.length <= RING_SERVERS_MAX);
 
@@ -117,9 +119,9 @@ function arrange(
     const { x, y } = panels[index]!;
     const box = {
       x: x + margin,
-      y: y + label + margin,
+      y: y + labelHeight + margin,
       width: width - 2 * margin,
-      height: height - label - 2 * margin,
+      height: height - labelHeight - 2 * margin,
     };
     const points = hasRings
       ? inRing(box, detail, orientedRing(box, group.length, index, groups.length))
@@ -128,8 +130,8 @@ function arrange(
   }
 
   // The places of the clients, spread evenly along the bottom.
-  const seats = Array.from({ length: clients }, (_, index) => ({
-    x: (size.x * (index + 0.5)) / clients,
+  const seats = Array.from({ length: clientCount }, (_, index) => ({
+    x: (size.x * (index + 0.5)) / clientCount,
     y: size.y - SEAT_HEIGHT / 2,
   }));
 

@@ -69,6 +69,9 @@ const LONE_SEAT_INSET = 8;
 /** The most clients on one side of the ring. */
 const SIDE_SEATS_MAX = 3;
 
+/** How far the middle of the ring reaches to each side, as a share of the ring's width. */
+const MIDDLE_HALF_WIDTH = 0.1;
+
 /** The length of a piece of a jagged line, and how far its corners stand out, in hundredths of an em. */
 const JAG_LENGTH = 1.7;
 const JAG_DEPTH = 40;
@@ -100,21 +103,24 @@ export function ringOf(count: number): Point[] {
   // The y axis points down, so the angle π/2 is the bottom. The first place lies half a step beyond it, which makes the
   // ring symmetric.
   const angles = Array.from({ length: count }, (_, index) => Math.PI * (0.5 + (2 * index + 1) / count));
-  const xs = spread(angles.map(Math.cos));
-  const ys = spread(angles.map(Math.sin));
+  const xs = normalize(angles.map(Math.cos));
+  const ys = normalize(angles.map(Math.sin));
   return xs.map((x, index) => ({ x, y: ys[index]! }));
 }
 
-/** The plan for `count` servers. `homes` has the server of each client. */
-export function planOf(form: Form, count: number, homes: number[]): Plan {
-  const hasClients = homes.length > 0;
+/** The plan for `count` servers. `clientServers` has the server of each client. */
+export function planOf(form: Form, count: number, clientServers: number[]): Plan {
+  const hasClients = clientServers.length > 0;
   const ring = ringOf(count);
   const ringSize = ringSizeOf(form, ring);
   const ringRoom = RING_MARGINS.top + ringSize.y + (hasClients ? RING_MARGINS.aboveClients : RING_MARGINS.bottom);
 
   const size = {
     x: hasClients ? WIDTHS[form] : WIDTHS.narrow,
-    y: form === 'narrow' ? ringRoom + heightBelow(homes.length) : Math.max(ringRoom, heightBeside(ring, homes)),
+    y:
+      form === 'narrow'
+        ? ringRoom + heightBelow(clientServers.length)
+        : Math.max(ringRoom, heightBeside(ring, clientServers)),
   };
 
   // In the wide form, the clients may need more height than the ring, which is then centred.
@@ -122,14 +128,14 @@ export function planOf(form: Form, count: number, homes: number[]): Plan {
   const places = ring.map(({ x, y }) => ({ x: size.x / 2 + (x - 0.5) * ringSize.x, y: top + y * ringSize.y }));
 
   // A client whose server is not in the ring is seated as if that server stood at the bottom, in the middle.
-  const homePlaces = homes.map((home) => places[home] ?? { x: size.x / 2, y: size.y });
-  const seats = form === 'wide' ? seatsBeside(homePlaces, size) : seatsBelow(homePlaces, size);
+  const serverPlaces = clientServers.map((server) => places[server] ?? { x: size.x / 2, y: size.y });
+  const seats = form === 'wide' ? seatsBeside(serverPlaces, size) : seatsBelow(serverPlaces, size);
 
   const inPercent = inPercentOf(size);
   let passage: Point | null = null;
-  if (form === 'narrow' && homes.length > 1) {
+  if (form === 'narrow' && clientServers.length > 1) {
     // The clients are spread evenly over the width. If one of four belongs to a left server, the gap is at a quarter.
-    const shareOnLeft = homePlaces.filter(({ x }) => x < size.x / 2).length / homes.length;
+    const shareOnLeft = serverPlaces.filter(({ x }) => x < size.x / 2).length / clientServers.length;
     passage = inPercent({ x: shareOnLeft * size.x, y: ringRoom - 0.4 });
   }
 
@@ -140,7 +146,8 @@ export function planOf(form: Form, count: number, homes: number[]): Plan {
 function ringSizeOf(form: Form, ring: Point[]): Point {
   const count = ring.length;
   const box = count > FULL_SIZE_SERVERS_MAX ? SMALL_BOX : BOX;
-  const width = count === 2 || count === 4 ? TWO_COLUMNS_WIDTH : WIDTHS.narrow - box.x - RING_MARGINS.sides;
+  const hasTwoColumns = count === 2 || count === 4;
+  const width = hasTwoColumns ? TWO_COLUMNS_WIDTH : WIDTHS.narrow - box.x - RING_MARGINS.sides;
 
   // Two servers that are too close to stand side by side must be a whole row apart. If their vertical distance is a
   // third of the ring's height, for example, the ring must be three rows high.
@@ -164,47 +171,48 @@ function heightBelow(clients: number): number {
 }
 
 /** The height in em that the clients need beside the ring. */
-function heightBeside(ring: Point[], homes: number[]): number {
+function heightBeside(ring: Point[], clientServers: number[]): number {
   // How far each client's server is from the middle of the ring. A server near the middle belongs to neither side.
-  const offsets = homes.map((home) => (ring[home]?.x ?? 0.5) - 0.5);
-  const onLeft = offsets.filter((offset) => offset < -0.1).length;
-  const onRight = offsets.filter((offset) => offset > 0.1).length;
+  const offsets = clientServers.map((server) => (ring[server]?.x ?? 0.5) - 0.5);
+  const onLeft = offsets.filter((offset) => offset < -MIDDLE_HALF_WIDTH).length;
+  const onRight = offsets.filter((offset) => offset > MIDDLE_HALF_WIDTH).length;
 
   if (Math.max(onLeft, onRight) >= SIDE_SEATS_MAX) return HEIGHTS_BESIDE.fullSide;
-  if (homes.length > 1) return HEIGHTS_BESIDE.several;
-  return homes.length === 1 ? HEIGHTS_BESIDE.one : 0;
+  if (clientServers.length > 1) return HEIGHTS_BESIDE.several;
+  return clientServers.length === 1 ? HEIGHTS_BESIDE.one : 0;
 }
 
-/** Each client sits on the side of its server, unless that side is full. `homes` has the places of these servers. */
-function seatsBeside(homes: Point[], size: Point): Point[] {
-  const order = leftToRight(homes);
+/** Each client sits on the side of its server, unless that side is full. */
+function seatsBeside(serverPlaces: Point[], size: Point): Point[] {
+  const order = leftToRight(serverPlaces);
 
   // Decide how many clients sit on the left. Ideally half of them do, but only a client whose server is within 1 em of
   // the middle may choose its side. The last step keeps either side from overflowing.
-  const clearlyLeft = homes.filter(({ x }) => x < size.x / 2 - 1).length;
-  const leftOrMiddle = homes.filter(({ x }) => x < size.x / 2 + 1).length;
-  const balanced = clamp(Math.ceil(homes.length / 2), clearlyLeft, leftOrMiddle);
-  const onLeft = clamp(balanced, homes.length - SIDE_SEATS_MAX, SIDE_SEATS_MAX);
+  const clearlyLeft = serverPlaces.filter(({ x }) => x < size.x / 2 - 1).length;
+  const leftOrMiddle = serverPlaces.filter(({ x }) => x < size.x / 2 + 1).length;
+  const balanced = clamp(Math.ceil(serverPlaces.length / 2), clearlyLeft, leftOrMiddle);
+  const onLeft = clamp(balanced, serverPlaces.length - SIDE_SEATS_MAX, SIDE_SEATS_MAX);
 
-  return homes.map((home, client) => {
+  return serverPlaces.map((server, client) => {
     const isLeft = order.indexOf(client) < onLeft;
     const x = isLeft ? SEAT_INSET.x : size.x - SEAT_INSET.x;
     const side = isLeft ? order.slice(0, onLeft) : order.slice(onLeft);
 
     // A single client sits level with its server. Several share the height, in the order of their servers.
-    if (side.length === 1) return { x, y: clamp(home.y, SEAT_INSET.y, size.y - SEAT_INSET.y) };
-    side.sort((a, b) => homes[a]!.y - homes[b]!.y);
+    if (side.length === 1) return { x, y: clamp(server.y, SEAT_INSET.y, size.y - SEAT_INSET.y) };
+    side.sort((a, b) => serverPlaces[a]!.y - serverPlaces[b]!.y);
     return { x, y: (size.y * (side.indexOf(client) + 0.5)) / side.length };
   });
 }
 
 /** Clients sit in the order of their servers, so that their cables do not cross. */
-function seatsBelow(homes: Point[], size: Point): Point[] {
-  const y = size.y - heightBelow(homes.length) / 2 + 0.1;
-  if (homes.length === 1) return [{ x: clamp(homes[0]!.x, LONE_SEAT_INSET, size.x - LONE_SEAT_INSET), y }];
+function seatsBelow(serverPlaces: Point[], size: Point): Point[] {
+  const y = size.y - heightBelow(serverPlaces.length) / 2 + 0.1;
+  if (serverPlaces.length === 1)
+    return [{ x: clamp(serverPlaces[0]!.x, LONE_SEAT_INSET, size.x - LONE_SEAT_INSET), y }];
 
-  const order = leftToRight(homes);
-  return homes.map((_, client) => ({ x: (size.x * (order.indexOf(client) + 0.5)) / homes.length, y }));
+  const order = leftToRight(serverPlaces);
+  return serverPlaces.map((_, client) => ({ x: (size.x * (order.indexOf(client) + 0.5)) / serverPlaces.length, y }));
 }
 
 /** The indexes of some points, from left to right. */
@@ -223,22 +231,22 @@ export function cracks(plan: Plan, islands: number[]): Point[][] {
   const { places } = plan;
   const sizeOf = (island: number) => islands.filter((other) => other === island).length;
   // The largest island gets no cracks of its own.
-  const mainland = islands.reduce((largest, island) => (sizeOf(island) > sizeOf(largest) ? island : largest));
+  const largestIsland = islands.reduce((largest, island) => (sizeOf(island) > sizeOf(largest) ? island : largest));
   // The first server of each stretch. With `at`, the server before the first is the last.
-  const starts = [...islands.keys()].filter((node) => islands[node] !== islands.at(node - 1));
+  const stretchStarts = [...islands.keys()].filter((node) => islands[node] !== islands.at(node - 1));
 
-  return starts.flatMap((first, index) => {
-    if (islands[first] === mainland) return [];
-    const next = starts[(index + 1) % starts.length]!;
+  return stretchStarts.flatMap((first, index) => {
+    if (islands[first] === largestIsland) return [];
+    const nextStart = stretchStarts[(index + 1) % stretchStarts.length]!;
 
     // `inside` is the middle between the stretch's own two ends. `outside` is the middle of the cable that joins its
     // two neighbours. The cracks begin between these points, and so do not cross that cable. For a stretch of one
     // server, `inside` is that server's own place, so the cracks begin further away from it.
-    const inside = between(places[first]!, places.at(next - 1)!, 0.5);
-    const outside = between(places.at(first - 1)!, places[next]!, 0.5);
-    const isAlone = (first + 1) % places.length === next && places.length > 2;
+    const inside = between(places[first]!, places.at(nextStart - 1)!, 0.5);
+    const outside = between(places.at(first - 1)!, places[nextStart]!, 0.5);
+    const isAlone = (first + 1) % places.length === nextStart && places.length > 2;
     const origin = between(inside, outside, isAlone ? 0.72 : 0.5);
-    return [crack(plan, origin, first), crack(plan, origin, next)];
+    return [crack(plan, origin, first), crack(plan, origin, nextStart)];
   });
 }
 
@@ -320,7 +328,7 @@ export function sideOf(points: Point[], from: Point, to: Point): number[] {
 }
 
 /** Stretches numbers so that they reach from 0 to 1. If all are nearly equal, they become 0.5. */
-function spread(numbers: number[]): number[] {
+function normalize(numbers: number[]): number[] {
   const low = Math.min(...numbers);
   const range = Math.max(...numbers) - low;
   return numbers.map((number) => (range < 0.01 ? 0.5 : (number - low) / range));

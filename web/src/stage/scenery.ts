@@ -26,9 +26,9 @@ import {
 
 /** All that the places depend on. */
 interface Inputs {
-  count: number;
+  serverCount: number;
   /** The server of each client. */
-  homes: number[];
+  clientServers: number[];
   cuts: Picture['cuts'];
   shards: Picture['shards'];
   /** The measured size of the stage in pixels, if the servers are fitted into it. */
@@ -43,6 +43,8 @@ const SERVER_EDGE = { x: 600, y: 290 };
 const MARGIN_MAX = 0.38;
 /** How far a label steps aside from a short cable, in em. */
 const LABEL_CLEARANCE = 3.2;
+/** Where a knob is that must avoid the centre of the ring, as a share of its cable. */
+const OFF_CENTRE_KNOB = 0.39;
 
 /** The two servers that a cable joins, the lower one first. */
 type Cable = readonly [a: number, b: number];
@@ -72,26 +74,32 @@ export class Scenery {
   /** Two pictures with the same key have the same scenery. */
   static keyOf(picture: Picture, room: Point): string {
     const { servers, clients, cuts, shards } = picture;
-    const homes = clients.map(({ node }) => node);
-    const inputs: Inputs = { count: servers.length, homes, cuts, shards, room: isFitted(picture) ? room : null };
+    const clientServers = clients.map(({ node }) => node);
+    const inputs: Inputs = {
+      serverCount: servers.length,
+      clientServers,
+      cuts,
+      shards,
+      room: isFitted(picture) ? room : null,
+    };
     return JSON.stringify(inputs);
   }
 
   /** Makes the scenery for a key from `keyOf`. */
   constructor(key: string) {
-    const { count, homes, cuts, shards, room }: Inputs = JSON.parse(key);
-    this.nodes = Array.from({ length: count }, (_, node) => node);
+    const { serverCount, clientServers, cuts, shards, room }: Inputs = JSON.parse(key);
+    this.nodes = Array.from({ length: serverCount }, (_, node) => node);
     this.shards = shards;
 
     // Each shard gets a panel. The servers that belong to no shard share a further one, which is not drawn.
     const unassigned = this.nodes.filter((node) => !shards.some((shard) => shard.includes(node)));
     const groups = [...shards, unassigned].filter((group) => group.length > 0);
-    const fitted = room && fittedPlan(room, groups, homes.length);
+    const fitted = room && fittedPlan(room, groups, clientServers.length);
     this.plans = {
-      narrow: fitted ?? planOf('narrow', count, homes),
-      wide: fitted ?? planOf('wide', count, homes),
+      narrow: fitted ?? planOf('narrow', serverCount, clientServers),
+      wide: fitted ?? planOf('wide', serverCount, clientServers),
     };
-    this.detail = fitted?.detail ?? (count > FULL_SIZE_SERVERS_MAX ? 'value' : 'all');
+    this.detail = fitted?.detail ?? (serverCount > FULL_SIZE_SERVERS_MAX ? 'value' : 'all');
     this.panels = fitted?.panels.slice(0, shards.length) ?? [];
 
     const isOneRing = fitted?.isRing ?? true;
@@ -132,7 +140,7 @@ export class Scenery {
     // A cable between opposite servers crosses the centre of the ring. The middles of all such cables are the same
     // point, so their knobs move off the middle. `islands.length` is the size of the ring, or 0 without a single ring.
     const crossesCentre = this.islands.length > 2 && 2 * Math.abs(a - b) === this.nodes.length;
-    return crossesCentre ? 0.39 : 0.5;
+    return crossesCentre ? OFF_CENTRE_KNOB : 0.5;
   }
 
   private shareSmallShard(a: number, b: number): boolean {
@@ -149,12 +157,12 @@ export class Scenery {
 
   /** The style that puts something on the way from one server to another. */
   styleAlong(from: number, to: number, share: number): string {
-    return styleOf((form) => between(this.place(form, from), this.place(form, to), share));
+    return styleOfStill((form) => between(this.place(form, from), this.place(form, to), share));
   }
 
   /** The style that places a message, which travels from the edge of one server to that of the other. */
   styleOfMessage(from: number, to: number, progress: number): string {
-    return shiftOf((form) => {
+    return styleOfMoving((form) => {
       const start = this.place(form, from);
       const end = this.place(form, to);
       const { size } = this.plans[form];
@@ -170,12 +178,12 @@ export class Scenery {
 
   /** The style that places a message on the way from a client to a server. */
   styleFromSeat(client: number, to: number, share: number): string {
-    return shiftOf((form) => between(this.plans[form].seats[client]!, this.place(form, to), share));
+    return styleOfMoving((form) => between(this.plans[form].seats[client]!, this.place(form, to), share));
   }
 
   /** The style that puts a client in its place. */
   styleOfSeat(client: number): string {
-    return styleOf((form) => this.plans[form].seats[client]!);
+    return styleOfStill((form) => this.plans[form].seats[client]!);
   }
 
   /** The style that tells the size of the plan in each form. */
@@ -189,7 +197,7 @@ export class Scenery {
 }
 
 /** The custom properties that place something that stands still. `--wx` and `--wy` are for the wide form. */
-function styleOf(pointIn: (form: Form) => Point): string {
+function styleOfStill(pointIn: (form: Form) => Point): string {
   const narrow = pointIn('narrow');
   const wide = pointIn('wide');
   return `--x:${narrow.x};--y:${narrow.y};--wx:${wide.x};--wy:${wide.y}`;
@@ -199,7 +207,7 @@ function styleOf(pointIn: (form: Form) => Point): string {
  * The style that places something that moves: with `translate` in the narrow form, and with `transform` in the wide
  * one. The style sheet switches the other off. Unlike custom properties, these do not restyle the children.
  */
-function shiftOf(pointIn: (form: Form) => Point): string {
+function styleOfMoving(pointIn: (form: Form) => Point): string {
   const narrow = pointIn('narrow');
   const wide = pointIn('wide');
   return `translate:${narrow.x}% ${narrow.y}%;transform:translate(${wide.x}%,${wide.y}%)`;

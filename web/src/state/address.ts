@@ -39,7 +39,7 @@ export type Mode = 'page' | 'embed' | 'present';
 export const ADDRESS_ID = 'kv-address';
 
 /** Maps steps of earlier releases, as `NAME/STEP`, to where they are now: in another lesson, or in another step. */
-const MOVED: Record<string, string> = {
+const MOVED_STEPS: Record<string, string> = {
   'overlap/3': 'coupon/1',
   'overlap/4': 'coupon/2',
   'attack/3': 'backwards/1',
@@ -104,7 +104,7 @@ function parseFigure(name: string, rest: string): Address {
   const [, build = '', packed = ''] = /\/([^.]*)\.?(.*)/.exec(rest) ?? [];
 
   // A share link keeps its build, so that the release that made it can still open it.
-  const moved = MOVED[`${name}/${step + 1}`];
+  const moved = MOVED_STEPS[`${name}/${step + 1}`];
   if (moved) return parseAddress(`#figure/${moved}/${build}.${packed}`);
 
   // An address without a name opens `plug`, the lesson "Pull a plug".

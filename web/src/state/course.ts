@@ -97,7 +97,7 @@ export function sectionOf(entry: Entry | undefined, term?: string): string | nul
  * The place in the book to which a fragment should redirect, or null. That concerns the `#learn` addresses of earlier
  * releases, and anchors that are not on this page.
  */
-export function movedTo(fragment: string): string | null {
+export function redirectFor(fragment: string): string | null {
   const address = parseAddress(fragment);
   if (address.kind === 'figure' && fragment.startsWith('#learn')) return sectionOfStep(address.name, address.step);
 
@@ -108,7 +108,7 @@ export function movedTo(fragment: string): string | null {
   // steps have moved, so the anchor is rewritten as an address.
   const [, lesson, step] = /^([a-z-]+)-(\d)$/.exec(anchor) ?? [];
   if (ENTRIES.some(({ kind, name }) => kind !== 'challenge' && name === lesson)) {
-    return movedTo(`#learn/${lesson}/${step}`);
+    return redirectFor(`#learn/${lesson}/${step}`);
   }
 
   // Any other anchor may be the name or a term of a lesson on another page.

@@ -10,6 +10,9 @@ const STYLES =
 
 const TYPES = { html: 'text/html', svg: 'image/svg+xml', csv: 'text/csv' };
 
+/** The browser does not say when a download has ended, so its temporary address is kept for this long. */
+const DOWNLOAD_URL_LIFETIME_MS = 60_000;
+
 /** Lets the browser save a text under a name that is made of a title. */
 export function download(title: string, extension: keyof typeof TYPES, text: string): void {
   const name = title.replace(/[^\p{L}\p{N}]+/gu, ' ').trim() || 'kv';
@@ -18,7 +21,7 @@ export function download(title: string, extension: keyof typeof TYPES, text: str
   link.download = `${name}.${extension}`;
   link.href = URL.createObjectURL(new Blob([text], { type: TYPES[extension] }));
   link.click();
-  setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
+  setTimeout(() => URL.revokeObjectURL(link.href), DOWNLOAD_URL_LIFETIME_MS);
 }
 
 /** This page as one file that needs no network. `fragment` is the `#...` part of an address, and says what it opens. */

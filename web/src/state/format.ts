@@ -51,12 +51,15 @@ export function quoted(text: string): string {
   return `"${text.replace(/["\\]/g, '\\$&')}"`;
 }
 
+/** The most characters of an error message that are shown. */
+const MESSAGE_MAX = 400;
+
 /** The message of an error as a sentence. A first word with a digit, such as the node name "n1", gets no capital. */
 export function messageOf(error: unknown): string {
   const message = error instanceof Error ? error.message : String(error);
   return message
     .trim()
-    .slice(0, 400)
+    .slice(0, MESSAGE_MAX)
     .replace(/^[a-z](?![\w.-]*\d)/, (first) => first.toUpperCase())
     .replace(/\.?$/, '.');
 }

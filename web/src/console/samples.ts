@@ -1,8 +1,8 @@
 /**
  * The charts of the console, and the numbers in them.
  *
- * A `Reading` is one point in time of all charts. It is computed from a `Moment`, the state of a real cluster at one
- * time. The console takes a reading of each report that it receives, and fills the times between them from the
+ * A `Sample` is one point in time of all charts. It is computed from a `Moment`, the state of a real cluster at one
+ * time. The console takes a sample of each report that it receives, and fills the times between them from the
  * "recording", the history that the cluster keeps. Under `kv play`, generated clients send requests and measure them.
  *
  * The charts are shared with the simulator, so their time axis counts frames of 1/60 s.
@@ -26,7 +26,7 @@ export interface Measurement {
 }
 
 /** The state of a cluster at one time. Requests are counted per minute. Null stands for what is unknown. */
-export interface Reading extends Period {
+export interface Sample extends Period {
   answered: number;
   failed: number;
   /** Only the generated clients know which of their reads were stale. Without them, both are zero. */
@@ -37,13 +37,13 @@ export interface Reading extends Period {
   p99_us: number | null;
   partitions: number;
   /** The number of partitions with an owner that does not work. */
-  shortPartitions: number | null;
+  underReplicatedPartitions: number | null;
   /** The most writes of `causal` that a replica lacks. The recording does not keep it. */
   causalLag: number | null;
   /** The highest term in any shard of `strong`. The recording does not keep it. */
   term: number | null;
   /** The requests per second of each member that has reported, by its name. */
-  loads: Map<string, number>;
+  ratesByMember: Map<string, number>;
 }
 
 /** The widest label of a mark, in letters. */
@@ -55,68 +55,71 @@ export function frameAt(ms: number): number {
 }
 
 /**
- * The reading of a moment. `reports` and `load` exist only for the present.
+ * The sample of a moment. `reports` and `load` exist only for the present.
  *
  * If generated clients are at work, their numbers replace those that the members report. A member that is cut off
  * reports nothing, but the clients still count their requests to it.
  */
-export function readingOf(
+export function sampleOf(
   moment: Moment,
   reports: MemberReport[] = [],
   load?: { keyspace: Keyspace; measured: Measurement },
-): Reading {
-  const reading: Reading = {
+): Sample {
+  const sample: Sample = {
     ...unknownAt(frameAt(moment.at_ms)),
     partitions: moment.topology.owners.length,
-    shortPartitions: moment.diagnosis.under_replicated_partitions ?? null,
+    underReplicatedPartitions: moment.diagnosis.under_replicated_partitions ?? null,
   };
 
   for (const { name, vitals } of moment.members) {
-    reading.answered += Math.max(vitals.requests_per_minute - vitals.failures_per_minute, 0);
-    reading.failed += vitals.failures_per_minute;
-    reading.p99_us = higher(reading.p99_us, vitals.request_p99_us);
-    reading.loads.set(name, Math.round(vitals.requests_per_minute / 60));
+    sample.answered += Math.max(vitals.requests_per_minute - vitals.failures_per_minute, 0);
+    sample.failed += vitals.failures_per_minute;
+    sample.p99_us = higher(sample.p99_us, vitals.request_p99_us);
+    sample.ratesByMember.set(name, Math.round(vitals.requests_per_minute / 60));
   }
 
   for (const report of reports) {
-    reading.causalLag = higher(reading.causalLag, report.causal_lag ?? 0);
+    sample.causalLag = higher(sample.causalLag, report.causal_lag ?? 0);
     for (const group of report.groups ?? []) {
-      if (group.shard != null) reading.term = higher(reading.term, group.term);
+      if (group.shard != null) sample.term = higher(sample.term, group.term);
     }
   }
 
-  if (load && load.measured.answered + load.measured.failed > 0) {
+  const areClientsSending = load !== undefined && load.measured.answered + load.measured.failed > 0;
+  if (areClientsSending) {
     const { keyspace, measured } = load;
     const perMinute = 60_000 / measured.span_ms;
-    reading.answered = measured.answered * perMinute;
-    reading.failed = measured.failed * perMinute;
-    reading.reads = measured.reads;
-    reading.stale = measured.stale;
-    reading.keyspace = keyspace;
-    reading.p99_us = measured.p99_us;
+    sample.answered = measured.answered * perMinute;
+    sample.failed = measured.failed * perMinute;
+    sample.reads = measured.reads;
+    sample.stale = measured.stale;
+    sample.keyspace = keyspace;
+    sample.p99_us = measured.p99_us;
   }
-  return reading;
+  return sample;
 }
 
 /**
- * Merges the readings that the console has taken itself with the recorded ones, which fill the times between them. A
- * time without either gets an unknown reading, so that the charts stay empty there.
+ * Merges the live samples, which the console has taken itself, with the recorded ones, which fill the times between
+ * them. A time without either gets an unknown sample, so that the charts stay empty there.
  */
-export function merged(taken: Reading[], recorded: Reading[]): Reading[] {
-  const interval = frameAt(INTERVAL_MS);
-  // Time is cut into intervals of the recording. A recorded reading is used only if its interval has no taken one.
-  const covered = new Set(taken.map(({ frame }) => Math.floor(frame / interval)));
-  const missing = recorded.filter(({ frame }) => !covered.has(Math.floor(frame / interval)));
-  const all = [...taken, ...missing].sort((one, other) => one.frame - other.frame);
+export function merged(live: Sample[], recorded: Sample[]): Sample[] {
+  const framesPerInterval = frameAt(INTERVAL_MS);
+  const intervalOf = ({ frame }: Sample) => Math.floor(frame / framesPerInterval);
 
-  const readings: Reading[] = [];
-  for (const reading of all) {
-    const previous = readings.at(-1);
-    const followsEmptyTime = !previous || reading.frame - previous.frame > 2 * interval;
-    if (followsEmptyTime) readings.push(unknownAt(reading.frame - interval));
-    readings.push(reading);
+  // Time is cut into intervals of the recording. A recorded sample is used only if its interval has no live one.
+  const liveIntervals = new Set(live.map(intervalOf));
+  const gapFillers = recorded.filter((sample) => !liveIntervals.has(intervalOf(sample)));
+  const all = [...live, ...gapFillers].sort((one, other) => one.frame - other.frame);
+
+  const samples: Sample[] = [];
+  for (const sample of all) {
+    const previous = samples.at(-1);
+    const followsEmptyTime = !previous || sample.frame - previous.frame > 2 * framesPerInterval;
+    if (followsEmptyTime) samples.push(unknownAt(sample.frame - framesPerInterval));
+    samples.push(sample);
   }
-  return readings;
+  return samples;
 }
 
 /** A label for the time axis at each moment in which something began to fail. */
@@ -144,73 +147,77 @@ function labelOf({ diagnosis, topology }: Moment): string {
   return fitted(label.slice(0, 2 * LABEL_WIDTH), LABEL_WIDTH);
 }
 
-const LATENCY: Chart<Reading> = {
+const LATENCY: Chart<Sample> = {
   name: 'Latency, p99',
-  short: 'Latency',
+  shortName: 'Latency',
   colour: 'new',
   lines: [({ p99_us }) => (p99_us === null ? null : p99_us / 1_000)],
-  top: 10,
+  scaleMin: 10,
   unit: 'ms',
-  figure: ({ p99_us }) => duration(p99_us),
+  numberText: ({ p99_us }) => duration(p99_us),
 };
 
-const REQUESTS: Chart<Reading> = {
+const REQUESTS: Chart<Sample> = {
   name: 'Requests per second',
-  short: 'Requests',
+  shortName: 'Requests',
   colour: 'new',
-  // Without any loads, no member has reported, so the rate is unknown and not zero.
-  lines: [({ answered, failed, loads }) => (loads.size === 0 ? null : (answered + failed) / 60)],
-  top: 10,
+  // Without any rates, no member has reported, so the rate is unknown and not zero.
+  lines: [({ answered, failed, ratesByMember }) => (ratesByMember.size === 0 ? null : (answered + failed) / 60)],
+  scaleMin: 10,
   unit: '/s',
-  figure: ({ answered, failed, loads }) => (loads.size === 0 ? '–' : perSecond(answered + failed)),
+  numberText: ({ answered, failed, ratesByMember }) => (ratesByMember.size === 0 ? '–' : perSecond(answered + failed)),
 };
 
-const MISSING_COPIES: Chart<Reading> = {
+const MISSING_COPIES: Chart<Sample> = {
   name: 'Partitions short of a copy',
-  short: 'Lack a copy',
+  shortName: 'Lack a copy',
   colour: 'old',
-  lines: [({ shortPartitions, partitions }) => (shortPartitions === null ? null : share(shortPartitions, partitions))],
-  top: 100,
+  lines: [
+    ({ underReplicatedPartitions, partitions }) =>
+      underReplicatedPartitions === null ? null : share(underReplicatedPartitions, partitions),
+  ],
+  scaleMin: 100,
   unit: '%',
-  figure: ({ shortPartitions, partitions }) => (shortPartitions === null ? '–' : `${shortPartitions} of ${partitions}`),
-  warns: ({ shortPartitions }) => Boolean(shortPartitions),
+  numberText: ({ underReplicatedPartitions, partitions }) =>
+    underReplicatedPartitions === null ? '–' : `${underReplicatedPartitions} of ${partitions}`,
+  warns: ({ underReplicatedPartitions }) => Boolean(underReplicatedPartitions),
 };
 
-const LAG: Chart<Reading> = {
+const LAG: Chart<Sample> = {
   name: 'Writes that a replica lacks',
-  short: 'Lag',
+  shortName: 'Lag',
   colour: 'old',
   lines: [({ causalLag }) => causalLag],
-  top: 10,
+  scaleMin: 10,
   unit: 'writes',
-  figure: ({ causalLag }) => String(causalLag ?? '–'),
+  numberText: ({ causalLag }) => String(causalLag ?? '–'),
   warns: ({ causalLag }) => Boolean(causalLag),
 };
 
-const TERM: Chart<Reading> = {
+const TERM: Chart<Sample> = {
   name: 'Term',
-  short: 'Term',
+  shortName: 'Term',
   colour: 'new',
   lines: [({ term }) => term],
-  top: 4,
+  scaleMin: 4,
   unit: '',
-  figure: ({ term }) => String(term ?? '–'),
+  numberText: ({ term }) => String(term ?? '–'),
 };
 
 /** The charts of a keyspace. `hasClients` is whether generated clients can send requests, as under `kv play`. */
-export function chartsOf(keyspace: Keyspace, hasClients: boolean): Chart<Reading>[] {
+export function chartsOf(keyspace: Keyspace, hasClients: boolean): Chart<Sample>[] {
   const stale = keyspace === 'causal' ? OUTDATED : STALE;
   const ofKeyspace = { eventual: MISSING_COPIES, causal: LAG, strong: TERM };
   return [SUCCESS, LATENCY, hasClients ? stale : REQUESTS, ofKeyspace[keyspace]];
 }
 
-/** A reading for the charts of one keyspace. The reads of generated clients in another keyspace are left out. */
-export function forKeyspace(reading: Reading, keyspace: Keyspace): Reading {
-  return reading.keyspace === keyspace ? reading : { ...reading, reads: 0, stale: 0 };
+/** A sample for the charts of one keyspace. The reads of generated clients in another keyspace are left out. */
+export function forKeyspace(sample: Sample, keyspace: Keyspace): Sample {
+  return sample.keyspace === keyspace ? sample : { ...sample, reads: 0, stale: 0 };
 }
 
-/** A reading in which nothing is known. */
-export function unknownAt(frame: number): Reading {
+/** A sample in which nothing is known. */
+export function unknownAt(frame: number): Sample {
   return {
     frame,
     answered: 0,
@@ -219,10 +226,10 @@ export function unknownAt(frame: number): Reading {
     stale: 0,
     p99_us: null,
     partitions: 0,
-    shortPartitions: null,
+    underReplicatedPartitions: null,
     causalLag: null,
     term: null,
-    loads: new Map(),
+    ratesByMember: new Map(),
   };
 }
 

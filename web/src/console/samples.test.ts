@@ -1,7 +1,7 @@
 /** What the charts of real nodes are made of. */
 import type { Vitals } from 'kv-wasm';
 import { expect, test } from 'vitest';
-import { frameAt, merged, onsetsOf, readingOf } from './readings';
+import { frameAt, merged, onsetsOf, sampleOf } from './samples';
 import type { Moment } from './recording';
 
 /** A cluster in which only n1 has reported. It has served 600 requests per minute, of which 60 have failed. */
@@ -17,7 +17,7 @@ function momentAt(seconds: number, problems: string[] = []): Moment {
 
 test('the generated clients take the place of the members only while they send', () => {
   const idle = { span_ms: 3_000, answered: 0, failed: 0, reads: 0, stale: 0, p99_us: null };
-  expect(readingOf(momentAt(0), [], { keyspace: 'eventual', measured: idle })).toMatchObject({
+  expect(sampleOf(momentAt(0), [], { keyspace: 'eventual', measured: idle })).toMatchObject({
     answered: 540,
     failed: 60,
     reads: 0,
@@ -25,7 +25,7 @@ test('the generated clients take the place of the members only while they send',
   });
 
   const busy = { ...idle, answered: 20, failed: 10, reads: 8, stale: 1, p99_us: 70 };
-  expect(readingOf(momentAt(0), [], { keyspace: 'eventual', measured: busy })).toMatchObject({
+  expect(sampleOf(momentAt(0), [], { keyspace: 'eventual', measured: busy })).toMatchObject({
     answered: 400,
     failed: 200,
     stale: 1,
@@ -33,13 +33,13 @@ test('the generated clients take the place of the members only while they send',
   });
 });
 
-test('the recording fills the gaps of the readings, and a time without either stays empty', () => {
-  const readingsAt = (...times: number[]) => times.map((seconds) => readingOf(momentAt(seconds)));
-  const readings = merged(readingsAt(61, 62, 200), readingsAt(50, 55, 60, 65));
+test('the recording fills the gaps of the live samples, and a time without either stays empty', () => {
+  const samplesAt = (...times: number[]) => times.map((seconds) => sampleOf(momentAt(seconds)));
+  const samples = merged(samplesAt(61, 62, 200), samplesAt(50, 55, 60, 65));
 
-  const known = readings.filter(({ shortPartitions }) => shortPartitions !== null);
+  const known = samples.filter(({ underReplicatedPartitions }) => underReplicatedPartitions !== null);
   expect(known.map(({ frame }) => frame)).toEqual([50, 55, 61, 62, 65, 200].map((seconds) => frameAt(1_000 * seconds)));
-  expect(readings.at(-2)).toMatchObject({ frame: frameAt(195_000), shortPartitions: null, p99_us: null });
+  expect(samples.at(-2)).toMatchObject({ frame: frameAt(195_000), underReplicatedPartitions: null, p99_us: null });
 });
 
 test('each outage is marked once, and a choice of the operator never', () => {
