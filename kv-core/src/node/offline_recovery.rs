@@ -39,6 +39,9 @@ use crate::raft::{self, Group, Limits, Opened};
 use crate::storage::disk::{Disk, DiskError, JobDisk};
 use crate::storage::{Batch, Damage, Store, StoreOptions};
 
+/// The term in which the metadata group is founded.
+const FOUNDING_TERM: Term = Term(1);
+
 /// What is left in a data folder. Reading it changes nothing.
 #[derive(Debug)]
 pub struct Survivor {
@@ -59,7 +62,21 @@ pub struct Survivor {
     store: Store,
     identity: Identity,
     /// The end of the log of the metadata group, with the latest term that the node knows.
-    end: EntryId,
+    log_end: EntryId,
+}
+
+/// The state of the metadata group after all entries in the node's log.
+struct ReplayedMetadata {
+    layout: Layout,
+    membership: Membership,
+    log_end: EntryId,
+}
+
+/// The shards of `strong` in a data folder.
+#[derive(Default)]
+struct StoredShards {
+    with_keys: Vec<ShardId>,
+    diverged: Vec<ShardId>,
 }
 
 /// Why a folder was not recovered. Nothing changed, unless the disk has failed.
@@ -98,59 +115,26 @@ impl Survivor {
             read(&mut store, disk, IDENTITY, "the identity of the node")?;
         let layout: Option<Layout> = read(&mut store, disk, LAYOUT, "the layout")?;
         check_version(layout.as_ref(), release)?;
-        let (identity, mut layout) = identity.zip(layout).ok_or(RecoveryError::NotMember)?;
+        let (identity, layout) = identity.zip(layout).ok_or(RecoveryError::NotMember)?;
 
         let me =
             Replica { node: NodeId::of_name(&identity.name), incarnation: identity.incarnation };
         // A renewal marks the folder by replacing the node's incarnation in the stored layout with `GIVEN_UP`.
         let is_renewed = layout.is_member(me.node, Member::GIVEN_UP);
 
-        // Apply the whole log of the metadata group, committed or not: any entry may have been acknowledged.
-        let mut end = EntryId { term: Term(1), index: layout.at };
-        let mut membership = Membership::default();
-        if let Some(opened) = Opened::read(METADATA, me, &store, disk).map_err(OpenError::from)? {
-            let log = opened.log();
-            // The log begins after the stored layout if a snapshot has arrived, but is not installed yet. The entries
-            // then do not continue that layout.
-            let continues_layout = log.base().index <= end.index;
-            if continues_layout {
-                for entry in log.from(Index(0)) {
-                    let Ok(changed) = metadata::layout_after(&layout, entry) else { break };
-                    layout = changed.unwrap_or(layout);
-                }
-            }
-            let (term, _) = opened.state();
-            end = EntryId { term, index: log.last().index.max(layout.at) };
-            membership = Membership::clone(log.membership());
-        }
-
+        let group = Opened::read(METADATA, me, &store, disk).map_err(OpenError::from)?;
+        let ReplayedMetadata { mut layout, membership, log_end } =
+            replay_metadata(layout, group.as_ref());
         if !is_renewed && !layout.is_member(me.node, me.incarnation) {
             return Err(RecoveryError::NotMember);
         }
+        // The recovered layout names the release that recovers the folder, which may be newer than the stored one.
         if let Some(member) = layout.members.get_mut(&me.node) {
             member.release = release.clone();
         }
 
-        let mut shards = Vec::new();
-        let mut diverged = Vec::new();
-        for (shard, opened) in renewal::shards(me, &store, disk)? {
-            // A replica that has never received a snapshot has no keys.
-            let has_keys = opened.is_some_and(|opened| Index(0) < opened.log().last().index);
-            if has_keys {
-                shards.push(shard);
-                // A renewal stops a replica with the reason `Conflicts` if the node had added entries to its outdated
-                // log. The replica's history then differs from that of the other members.
-                let stopped =
-                    read(&mut store, disk, &StoppedReplica::key(shard.group()), "a check")?;
-                if is_renewed
-                    && let Some(StoppedReplica { reason: StopReason::Conflicts { .. }, .. }) =
-                        stopped
-                {
-                    diverged.push(shard);
-                }
-            }
-        }
-
+        let StoredShards { with_keys: shards, diverged } =
+            read_shards(me, is_renewed, &mut store, disk)?;
         let is_outdated =
             is_renewed || damage.is_some() || renewal::has_outdated_log(&mut store, disk);
         Ok(Self {
@@ -163,7 +147,7 @@ impl Survivor {
             diverged,
             store,
             identity,
-            end,
+            log_end,
         })
     }
 
@@ -205,7 +189,7 @@ impl Survivor {
             entropy,
         )?;
         // The recovery counts as one more entry, after all those of the old log.
-        Ok(Layout { at: self.end.index.next(), ..layout })
+        Ok(Layout { at: self.log_end.index.next(), ..layout })
     }
 
     /// Makes the node the only voter of the metadata group, and removes all other members except those to keep.
@@ -222,7 +206,7 @@ impl Survivor {
     ) -> Result<(), RecoveryError> {
         let layout = self.plan(keep, entropy)?;
         let me = Replica { incarnation: layout.members[&self.me.node].incarnation, ..self.me };
-        let base = EntryId { term: self.end.term.next(), index: layout.at };
+        let base = EntryId { term: self.log_end.term.next(), index: layout.at };
         let opened =
             Opened::starting_after(METADATA, me, base, Membership::of([me]), LogPosition::START);
 
@@ -241,4 +225,60 @@ impl Survivor {
         // This writes the readable part of the log and the batch to a table, and abandons the log with any damage.
         Ok(self.store.replace_log(&batch, disk)?)
     }
+}
+
+/// Applies the whole log of the metadata group to the stored layout, committed or not, because any entry may have been
+/// acknowledged. `group` is `None` if the folder has no replica of that group.
+fn replay_metadata(mut layout: Layout, group: Option<&Opened>) -> ReplayedMetadata {
+    let Some(group) = group else {
+        // Without a replica, the node knows no voters, no entry after its layout, and no term after the first.
+        let log_end = EntryId { term: FOUNDING_TERM, index: layout.at };
+        return ReplayedMetadata { layout, membership: Membership::default(), log_end };
+    };
+    let log = group.log();
+
+    // The log begins after the stored layout if a snapshot has arrived, but is not installed yet. The entries then do
+    // not continue that layout.
+    let continues_layout = log.base().index <= layout.at;
+    if continues_layout {
+        for entry in log.from(Index(0)) {
+            match metadata::layout_after(&layout, entry) {
+                Ok(Some(changed)) => layout = changed,
+                Ok(None) => {}
+                // Later entries build on this one, so they cannot be applied either. A running node stops here too.
+                Err(_undecodable) => break,
+            }
+        }
+    }
+
+    let (term, _vote) = group.state();
+    let log_end = EntryId { term, index: log.last().index.max(layout.at) };
+    ReplayedMetadata { layout, membership: Membership::clone(log.membership()), log_end }
+}
+
+/// Finds the shards whose keys the folder has, and those among them whose history differs from that of other members.
+fn read_shards(
+    me: Replica,
+    is_renewed: bool,
+    store: &mut Store,
+    disk: &dyn Disk,
+) -> Result<StoredShards, RecoveryError> {
+    let mut shards = StoredShards::default();
+    for (shard, opened) in renewal::shards(me, store, disk)? {
+        // A replica that has never received a snapshot has no keys.
+        let has_keys = opened.is_some_and(|opened| Index(0) < opened.log().last().index);
+        if !has_keys {
+            continue;
+        }
+        shards.with_keys.push(shard);
+
+        // A renewal stops a replica with the reason `Conflicts` if the node had added entries to its outdated log.
+        let stopped = read(store, disk, &StoppedReplica::key(shard.group()), "a check")?;
+        let has_conflicts =
+            matches!(stopped, Some(StoppedReplica { reason: StopReason::Conflicts { .. }, .. }));
+        if is_renewed && has_conflicts {
+            shards.diverged.push(shard);
+        }
+    }
+    Ok(shards)
 }
