@@ -17,7 +17,8 @@ pub use self::child_process::{Process, processes_using};
 pub use self::log::Log;
 pub use self::settled::{has_all_voters, settled};
 
-/// The longest pause between two attempts.
+/// The first and the longest pause between two attempts.
+const FIRST_PAUSE: Duration = Duration::from_millis(2);
 const PAUSE_MAX: Duration = Duration::from_millis(20);
 
 /// The name of the node with this index, counted from 0: n1, n2, …
@@ -38,7 +39,7 @@ pub fn cluster_list(addresses: &[String]) -> String {
 /// The error of the last attempt, once the timeout has passed.
 pub fn retry<T, E>(timeout: Duration, mut attempt: impl FnMut() -> Result<T, E>) -> Result<T, E> {
     let deadline = Instant::now() + timeout;
-    let mut pause = Duration::from_millis(2);
+    let mut pause = FIRST_PAUSE;
 
     loop {
         match attempt() {

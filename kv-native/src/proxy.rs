@@ -43,6 +43,9 @@ use server::Server;
 /// How long requests wait until the first server has said where keys are.
 const START_WAIT: Duration = Duration::from_secs(2);
 
+/// The value of the proxy's header for a client on the same machine.
+const LOCAL: &str = "1";
+
 /// Starts the task that regularly asks the `servers` where keys are, and returns the handler of the proxy's requests.
 ///
 /// `authorization` is the token for the proxy's own requests. `hosts` are the names by which browsers reach the proxy.
@@ -78,7 +81,7 @@ pub(crate) fn start(
 /// Without it, a server on the proxy's machine would take all clients for local ones. The header also lets a proxy
 /// refuse to be the server of another proxy, or of itself.
 fn proxy_header(is_remote: bool) -> HeaderMap {
-    let value = if is_remote { REMOTE } else { "1" };
+    let value = if is_remote { REMOTE } else { LOCAL };
     HeaderMap::from_iter([(PROXY, HeaderValue::from_static(value))])
 }
 

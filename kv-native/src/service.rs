@@ -88,7 +88,7 @@ pub(crate) struct Shared {
     /// Becomes true when the node stops, which ends all watches.
     pub(crate) stopping: Receiver<bool>,
     /// How many keys remain in the paged reads of `strong` that are under way.
-    pub(crate) counts: strong::Counts,
+    pub(crate) counts: strong::CountCache,
     pub(crate) monitor: monitor::MonitorState,
     /// For each user, the token that expires first.
     pub(crate) expiring_tokens: ExpiringTokens,
@@ -129,10 +129,15 @@ impl Service {
         self.handle.reservation()
     }
 
-    /// The same service with a separate reservation, for one step of a longer call. Dropping it releases the memory of
-    /// its results. The caller has already accounted for the first `included_bytes` of them.
-    pub(crate) fn for_step(&self, included_bytes: u64) -> Self {
-        self.clone().reserving(self.reservation().part(included_bytes))
+    /// The same service with a new reservation, for results that a long call needs only for a while. Their memory is
+    /// released when the returned service is dropped.
+    pub(crate) fn with_own_reservation(&self) -> Self {
+        self.clone().reserving(self.reservation().separate())
+    }
+
+    /// Like [`Self::with_own_reservation`], if the caller has already accounted for the first `included_bytes`.
+    pub(crate) fn with_own_reservation_including(&self, included_bytes: u64) -> Self {
+        self.clone().reserving(self.reservation().separate_including(included_bytes))
     }
 
     /// The same service with all rights.

@@ -54,7 +54,7 @@ use crate::server::secure::{Reach, Security, is_local_name, read_private};
 use crate::server::transport::{Transport, keep_checking_addresses, keep_dialling};
 use crate::server::{config, driver, log};
 use crate::service::monitor::MonitorState;
-use crate::service::strong::Counts;
+use crate::service::strong::CountCache;
 use crate::service::{Service, Shared};
 
 /// How long open connections may take to finish at a stop.
@@ -192,7 +192,7 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
         open_proxy_seen: watch::Sender::new(None),
         first_shards: config.causal.first_shards,
         stopping: close.clone(),
-        counts: Counts::default(),
+        counts: CountCache::default(),
         monitor: MonitorState::new(recorder, setup.data.clone()),
         expiring_tokens: ExpiringTokens::default(),
         restorer,

@@ -16,7 +16,7 @@ use crate::api::http::names::{LAYOUT, METADATA_LEADER};
 pub const MEMBERSHIP: &str = "/health?serializable=true";
 
 /// How long a node may take to answer.
-const WAIT: Duration = Duration::from_secs(3);
+const ANSWER_WAIT: Duration = Duration::from_secs(3);
 
 /// A node that belongs to a cluster.
 pub(crate) struct Running {
@@ -93,7 +93,7 @@ fn get(address: &str, path: &str) -> Result<Response<String>, String> {
     // A name may have several addresses. The first that responds counts.
     let mut answer = Err(ureq::Error::HostNotFound);
     for socket_address in socket_addresses {
-        answer = direct(WAIT).get(format!("http://{socket_address}{path}")).call();
+        answer = direct(ANSWER_WAIT).get(format!("http://{socket_address}{path}")).call();
         if answer.is_ok() {
             break;
         }

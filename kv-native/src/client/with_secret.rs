@@ -28,26 +28,26 @@ use crate::server::secure::tls_error;
 const CONNECT_WAIT: Duration = Duration::from_secs(5);
 
 /// How long the node may take to answer. This exceeds the longest `request_timeout_ms`, which is 60 seconds.
-const WAIT: Duration = Duration::from_secs(70);
+const ANSWER_WAIT: Duration = Duration::from_secs(70);
 
 /// The largest response in bytes.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
-/// Posts JSON to one node, without retries. `secret` is the TLS configuration that proves knowledge of the secret.
+/// Posts JSON to one node, without retries. `tls_config` proves knowledge of the secret.
 ///
 /// Fails with the node's own error if the response has one. Any other error says whether the request was sent.
 pub(crate) async fn post(
     address: &Address,
-    secret: &Arc<ClientConfig>,
+    tls_config: &Arc<ClientConfig>,
     path: &str,
     body: &Value,
 ) -> Result<(), Error> {
-    let stream = timeout(CONNECT_WAIT, connect(address, secret))
+    let stream = timeout(CONNECT_WAIT, connect(address, tls_config))
         .await
         .unwrap_or_else(|elapsed| Err(elapsed.into()))
         .map_err(|error| not_sent(address, &error))?;
 
-    let response = timeout(WAIT, exchange(stream, path, body))
+    let response = timeout(ANSWER_WAIT, exchange(stream, path, body))
         .await
         .unwrap_or_else(|elapsed| Err(elapsed.into()))
         .map_err(|error| {
@@ -69,11 +69,11 @@ pub(crate) async fn post(
 
 async fn connect(
     address: &Address,
-    secret: &Arc<ClientConfig>,
+    tls_config: &Arc<ClientConfig>,
 ) -> io::Result<TlsStream<TcpStream>> {
     let stream = TcpStream::connect(address.to_string()).await?;
     // TLS demands a server name. Any name will do, because the secret identifies the node.
-    TlsConnector::from(Arc::clone(secret))
+    TlsConnector::from(Arc::clone(tls_config))
         .connect(IpAddr::V4(Ipv4Addr::LOCALHOST).into(), stream)
         .await
 }

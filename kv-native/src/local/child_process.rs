@@ -59,6 +59,7 @@ impl Drop for Process {
 pub fn processes_using(folder: &Path) -> io::Result<Vec<u32>> {
     let folder = folder.as_os_str().as_encoded_bytes();
     let names_folder = |id: &u32| {
+        // A process that has just ended has no command line.
         let command_line = fs::read(format!("/proc/{id}/cmdline")).unwrap_or_default();
         command_line.windows(folder.len()).any(|part| part == folder)
     };

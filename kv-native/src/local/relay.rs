@@ -32,6 +32,9 @@ const CHUNKS_MAX: usize = 1_024;
 /// The longest line in which a node may name the address that it wants.
 const ADDRESS_LINE_BYTES_MAX: u64 = 300;
 
+/// The pause after a failure to accept a connection.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
 /// What each direction of a connection is like. The default has no faults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Link {
@@ -156,7 +159,7 @@ fn listen(
                 match listener.accept().await {
                     // An error closes the connection, and so reaches the client.
                     Ok((client, _)) => drop(spawn_local(serve.clone()(client))),
-                    Err(_) => sleep(Duration::from_millis(100)).await,
+                    Err(_) => sleep(ACCEPT_PAUSE).await,
                 }
             }
         })
@@ -178,14 +181,15 @@ async fn forward(
 
     // Both directions share the filter. They run in one task, so they never borrow it at the same time.
     let filter = RefCell::new(filter);
-    let there =
+    let copy_to_server =
         copy(from_client, to_server, link, |bytes| filter.borrow_mut()(Side::Client, bytes));
-    let back = copy(from_server, to_client, link, |bytes| filter.borrow_mut()(Side::Server, bytes));
+    let copy_to_client =
+        copy(from_server, to_client, link, |bytes| filter.borrow_mut()(Side::Server, bytes));
 
     tokio::select! {
         biased;
         _ = wait_for(link, |link| link.is_cut) => Ok(()),
-        end = async { tokio::try_join!(there, back) } => end.map(drop),
+        end = async { tokio::try_join!(copy_to_server, copy_to_client) } => end.map(drop),
     }
 }
 
@@ -199,62 +203,73 @@ struct Chunk {
 
 /// Copies one direction. It keeps reading while earlier bytes wait, so the delays do not add up.
 async fn copy(
-    mut from: ReadHalf<'_>,
-    mut to: WriteHalf<'_>,
+    from: ReadHalf<'_>,
+    to: WriteHalf<'_>,
     link: &watch::Sender<Link>,
     filter: impl Fn(&mut Vec<u8>) -> ControlFlow<()>,
 ) -> io::Result<()> {
-    let (sender, mut under_way) = mpsc::channel(CHUNKS_MAX);
+    let (sender, under_way) = mpsc::channel(CHUNKS_MAX);
+    tokio::try_join!(read_chunks(from, sender, link, filter), write_chunks(under_way, to)).map(drop)
+}
 
-    let reading = async move {
-        let mut buffer = vec![0; CHUNK_BYTES];
-        // With a limited rate: the time at which the link will have carried all bytes that were read so far.
-        let mut busy_until = Instant::now();
-        loop {
-            let read = from.read(&mut buffer).await;
+/// Reads at the rate of the link, and queues each filtered chunk with the time at which it is due. Returning closes the
+/// queue, so `write_chunks` sends what is left, and ends too.
+async fn read_chunks(
+    mut from: ReadHalf<'_>,
+    under_way: mpsc::Sender<Chunk>,
+    link: &watch::Sender<Link>,
+    filter: impl Fn(&mut Vec<u8>) -> ControlFlow<()>,
+) -> io::Result<()> {
+    let mut buffer = vec![0; CHUNK_BYTES];
+    // With a limited rate: the time at which the link will have carried all bytes that were read so far.
+    let mut busy_until = Instant::now();
+    loop {
+        let read = from.read(&mut buffer).await;
 
-            // A stalled link also hides the end of a connection.
-            let Link { latency, bytes_per_second, .. } =
-                wait_for(link, |link| !link.is_stalled).await;
-            // The stream has ended or failed. Returning drops `sender`, so `writing` sends what is left, and ends too.
-            let Ok(length @ 1..) = read else { return Ok(()) };
+        // A stalled link also hides the end of a connection.
+        let Link { latency, bytes_per_second, .. } = wait_for(link, |link| !link.is_stalled).await;
+        let length = match read {
+            Ok(0) | Err(_) => return Ok(()),
+            Ok(length) => length,
+        };
 
-            if let Some(rate) = bytes_per_second {
-                // An idle link saves up no capacity, so `busy_until` first moves up to `latency` before now. That slack
-                // lets a thread that has woken up late catch up. Then add the time that these bytes take at this rate.
-                busy_until += busy_until.elapsed().saturating_sub(latency);
-                busy_until += Duration::from_secs(length as u64) / rate.get();
-                wait_until(busy_until).await;
-            }
-
-            let mut bytes = buffer[..length].to_vec();
-            let is_last = filter(&mut bytes).is_break();
-            let sent = sender.send(Chunk { bytes, due: Instant::now() + latency, is_last }).await;
-            if sent.is_err() || is_last {
-                return Ok(());
-            }
+        if let Some(rate) = bytes_per_second {
+            // An idle link saves up no capacity, so `busy_until` first moves up to `latency` before now. That slack
+            // lets a thread that has woken up late catch up. Then add the time that these bytes take at this rate.
+            busy_until += busy_until.elapsed().saturating_sub(latency);
+            busy_until += Duration::from_secs(length as u64) / rate.get();
+            wait_until(busy_until).await;
         }
-    };
 
-    let writing = async {
-        while let Some(chunk) = under_way.recv().await {
-            wait_until(chunk.due).await;
-            to.write_all(&chunk.bytes).await?;
-            if chunk.is_last {
-                // An error also ends the other direction, so the whole connection closes.
-                return Err(io::ErrorKind::ConnectionAborted.into());
-            }
+        let mut bytes = buffer[..length].to_vec();
+        let is_last = filter(&mut bytes).is_break();
+        let sent = under_way.send(Chunk { bytes, due: Instant::now() + latency, is_last }).await;
+        if sent.is_err() || is_last {
+            return Ok(());
         }
-        to.shutdown().await
-    };
+    }
+}
 
-    tokio::try_join!(reading, writing).map(drop)
+/// Writes each chunk once it is due.
+async fn write_chunks(
+    mut under_way: mpsc::Receiver<Chunk>,
+    mut to: WriteHalf<'_>,
+) -> io::Result<()> {
+    while let Some(chunk) = under_way.recv().await {
+        wait_until(chunk.due).await;
+        to.write_all(&chunk.bytes).await?;
+        if chunk.is_last {
+            // An error also ends the other direction, so the whole connection closes.
+            return Err(io::ErrorKind::ConnectionAborted.into());
+        }
+    }
+    to.shutdown().await
 }
 
 /// Waits until a condition holds for a link, and returns the link's state at that moment.
-async fn wait_for(link: &watch::Sender<Link>, holds: fn(&Link) -> bool) -> Link {
+async fn wait_for(link: &watch::Sender<Link>, condition: fn(&Link) -> bool) -> Link {
     // The wait fails only if the channel has no sender. `link` is one, so the default is never used.
-    link.subscribe().wait_for(holds).await.as_deref().copied().unwrap_or_default()
+    link.subscribe().wait_for(condition).await.as_deref().copied().unwrap_or_default()
 }
 
 async fn wait_until(due: Instant) {

@@ -6,7 +6,7 @@ use kv_core::model::status::NodeStatus;
 use crate::client::probe;
 
 /// The most voters that the metadata group has.
-const VOTERS_MAX: u64 = 5;
+const METADATA_VOTERS_MAX: u64 = 5;
 
 /// The status of the node at `HOST:PORT`, if it counts this many members and no data is moving.
 ///
@@ -21,6 +21,12 @@ pub fn settled(address: &str, members: usize) -> Result<NodeStatus, String> {
     if has_settled { Ok(status) } else { Err(format!("{:?}", status.cluster)) }
 }
 
+/// How many voters the metadata group has: an odd number, because one more would tolerate no more failures.
+fn metadata_voters(members: u64) -> u64 {
+    let tolerated_failures = members.min(METADATA_VOTERS_MAX).saturating_sub(1) / 2;
+    2 * tolerated_failures + 1
+}
+
 /// Whether each Raft group has the voters it should have in a cluster of at least `members` members.
 pub fn has_all_voters(status: &NodeStatus, members: u64) -> bool {
     let Some(cluster) = status.cluster.as_ref().filter(|cluster| members <= cluster.members) else {
@@ -28,14 +34,13 @@ pub fn has_all_voters(status: &NodeStatus, members: u64) -> bool {
     };
 
     status.groups.iter().all(|group| {
-        let voters = match group.shard {
-            // A group without a shard is the metadata group. Its count is rounded down to an odd number, because an
-            // even one would tolerate no more failures.
-            None => cluster.members.min(VOTERS_MAX).saturating_sub(1) / 2 * 2 + 1,
+        let expected_voters = match group.shard {
+            // A group without a shard is the metadata group.
+            None => metadata_voters(cluster.members),
             Some(_) => cluster.members.min(cluster.replicas),
         };
-        // `outgoing` has the old voters while a change of voters is under way.
-        group.voters.len() as u64 == voters && group.outgoing.is_empty()
+        let is_changing_voters = !group.outgoing.is_empty();
+        group.voters.len() as u64 == expected_voters && !is_changing_voters
     })
 }
 

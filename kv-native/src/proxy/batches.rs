@@ -103,19 +103,21 @@ impl Item for Element {
         }
 
         match wanted {
-            Wanted::Values => {
-                rows(answer, |value: ValueFields| Some(Self::new(value.encoding?, value.data?)))
-            }
+            Wanted::Values => parse_rows(answer, |value: ValueFields| {
+                Some(Self::new(value.encoding?, value.data?))
+            }),
             Wanted::Presence => {
                 // An empty string stands for the value, which nobody has asked for.
-                rows(answer, |is_present: bool| is_present.then(|| Self::string(String::new())))
+                parse_rows(answer, |is_present: bool| {
+                    is_present.then(|| Self::string(String::new()))
+                })
             }
         }
     }
 }
 
 /// Parses the answer to a read. `value_of` returns `None` for an absent key.
-fn rows<T: DeserializeOwned>(
+fn parse_rows<T: DeserializeOwned>(
     answer: &Answer,
     value_of: impl Fn(T) -> Option<Element>,
 ) -> Option<Found> {
@@ -128,17 +130,17 @@ fn rows<T: DeserializeOwned>(
 
     let rows: Vec<Row<T>> = serde_json::from_slice(&answer.body).ok()?;
     // The `?` leaves out an absent key.
-    let found = |Row { key, value }| match value {
+    let outcome_of = |Row { key, value }| match value {
         None => Some((key, Err(answer.partial_failure()))),
         Some(value) => Some((key, Ok(value_of(value)?))),
     };
-    Some(rows.into_iter().filter_map(found).collect())
+    Some(rows.into_iter().filter_map(outcome_of).collect())
 }
 
-/// An item, and the servers that it has not been sent to.
+/// An item that has no outcome yet.
 struct Waiting<I> {
     item: I,
-    servers: Vec<Arc<Server>>,
+    untried_servers: Vec<Arc<Server>>,
 }
 
 /// The items that one server gets.
@@ -152,22 +154,22 @@ impl RemotePairs {
     /// Sends each item to one of its servers, asking all servers at the same time, and tries other servers after
     /// failures.
     ///
-    /// `position` matters only for servers that form no cluster. Each key then has its own order of the servers, and
-    /// goes only to the one at `position`. The server at 0 should have the key, and later ones may have an old copy.
+    /// `rank` matters only for servers that form no cluster. Each key then ranks the servers in its own order, and goes
+    /// only to the one with this rank. The server of rank 0 should have the key, and later ones may have an old copy.
     pub(super) async fn send<I: Item>(
         &self,
         items: Vec<&I>,
         placement: &Placement,
-        position: usize,
+        rank: usize,
     ) -> Found {
         let mut found = Found::new();
         let mut waiting = Vec::new();
         for item in items {
-            let servers = placement.servers_of(&item.key().to_key(), position);
-            if servers.is_empty() {
+            let untried_servers = placement.servers_of(&item.key().to_key(), rank);
+            if untried_servers.is_empty() {
                 found.insert(item.key().clone(), Err(no_server(placement)));
             } else {
-                waiting.push(Waiting { item, servers });
+                waiting.push(Waiting { item, untried_servers });
             }
         }
 
@@ -179,7 +181,7 @@ impl RemotePairs {
             let deadline = *deadline.get_or_insert_with(|| Instant::now() + FAILOVER_TIME);
 
             for (batch, mut answer) in answers {
-                for Waiting { item, servers } in batch.items {
+                for Waiting { item, untried_servers } in batch.items {
                     let outcome = match &mut answer {
                         Ok(found) => found.remove(item.key()),
                         Err(failure) => Some(Err(failure.clone())),
@@ -188,13 +190,13 @@ impl RemotePairs {
                     let Some(outcome) = outcome else { continue };
 
                     let tries_again = outcome.as_ref().is_err_and(|failure| {
-                        !servers.is_empty()
+                        !untried_servers.is_empty()
                             && I::may_repeat(failure)
                             && failure.code() != Code::Busy
                             && Instant::now() < deadline
                     });
                     if tries_again {
-                        waiting.push(Waiting { item, servers });
+                        waiting.push(Waiting { item, untried_servers });
                     } else {
                         found.insert(item.key().clone(), outcome);
                     }
@@ -229,19 +231,22 @@ impl RemotePairs {
 fn assign_to_servers<I>(waiting: Vec<Waiting<I>>) -> Vec<Batch<I>> {
     // A server is identified by its address in memory.
     let mut batches = BTreeMap::new();
-    for mut next in waiting {
-        // The cost depends on whether the server already has a batch here, because its latency counts once per batch.
-        let cost = |server: &Arc<Server>| server.cost(batches.contains_key(&Arc::as_ptr(server)));
-        let costs = next.servers.iter().map(cost).enumerate();
+    for mut pending in waiting {
+        let cost = |server: &Arc<Server>| {
+            let has_batch = batches.contains_key(&Arc::as_ptr(server));
+            if has_batch { server.cost_in_open_batch() } else { server.cost_in_new_batch() }
+        };
+        let costs = pending.untried_servers.iter().map(cost).enumerate();
+        // An item waits only while it has an untried server, so none is skipped here.
         let Some((best, _)) = costs.min_by_key(|(_, cost)| *cost) else { continue };
         // The server leaves the item's list, so that a repetition goes to another one.
-        let server = next.servers.swap_remove(best);
+        let server = pending.untried_servers.swap_remove(best);
 
         let batch = batches
             .entry(Arc::as_ptr(&server))
             .or_insert_with(|| Batch { load: Load::new(server), items: Vec::new() });
-        batch.load.add();
-        batch.items.push(next);
+        batch.load.add_key();
+        batch.items.push(pending);
     }
     batches.into_values().collect()
 }
@@ -300,21 +305,21 @@ mod tests {
     fn a_list_is_spread_over_all_servers_that_can_serve_it() {
         let servers: Vec<Arc<Server>> =
             (1..=3).map(|number| Arc::new(Server::new(format!("127.0.0.1:{number}")))).collect();
-        let all = (0..300).map(|item| Waiting { item, servers: servers.clone() });
+        let all = (0..300).map(|item| Waiting { item, untried_servers: servers.clone() });
         let batches = assign_to_servers(all.collect());
         assert_eq!(batches.iter().map(|batch| batch.items.len()).collect::<Vec<_>>(), [100; 3]);
-        assert!(batches.iter().all(|batch| batch.items[0].servers.len() == 2));
+        assert!(batches.iter().all(|batch| batch.items[0].untried_servers.len() == 2));
     }
 
     #[test]
     fn a_long_list_is_spread_over_the_near_servers() {
         let servers = [100, 800, 80_000].map(|micros| {
             let server = Arc::new(Server::new(format!("127.0.0.1:{micros}")));
-            server.answered(Some(Duration::from_micros(micros)));
+            server.note_answer(Some(Duration::from_micros(micros)));
             server
         });
         let batches = assign_to_servers(
-            (0..1_000).map(|item| Waiting { item, servers: servers.to_vec() }).collect(),
+            (0..1_000).map(|item| Waiting { item, untried_servers: servers.to_vec() }).collect(),
         );
         let sizes: Vec<usize> = batches.iter().map(|batch| batch.items.len()).collect();
         assert!(matches!(sizes[..], [450..550, 450..550]), "{sizes:?}");

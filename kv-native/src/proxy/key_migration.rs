@@ -1,10 +1,10 @@
 //! Lets the proxy find keys that are still on another server than their home, and move them home.
 //!
-//! This concerns only servers that form no cluster. Each key has its own order of those servers (see [`Placement`]).
-//! The server at *position* 0 is the key's *home*. After a server has been added, some keys have a new home, and their
-//! values are still on the former one, which is now at position 1.
+//! This concerns only servers that form no cluster. Each key ranks those servers in its own order ([`Placement`]).
+//! The server of *rank* 0 is the key's *home*. After a server has been added, some keys have a new home, and their
+//! values are still on the former one, which now has rank 1.
 //!
-//! A read that finds nothing at home therefore searches the next positions, and moves what it finds. A write removes
+//! A read that finds nothing at home therefore searches the next ranks, and moves what it finds. A write removes
 //! the copies on former homes, which would otherwise return once the new value is deleted or expires.
 //!
 //! A key is written at its new home before it is deleted elsewhere, so the proxy may die at any step. Each write and
@@ -30,7 +30,7 @@ use crate::api::http::{Failure, query};
 
 /// How many servers after a key's home are searched for it. If more servers are added at once, some keys are
 /// not found.
-const NEXT_SERVERS: usize = 4;
+const SEARCHED_RANKS: usize = 4;
 
 /// How many keys move at the same time.
 const MOVES_AT_ONCE: usize = 64;
@@ -66,24 +66,23 @@ impl Moves<'_> {
         };
         let missing = absent(found);
         let mut moves = Vec::new();
-        // The keys that some server could not be asked for.
-        let mut unsure = BTreeMap::new();
+        let mut failed_searches = BTreeMap::new();
 
-        for (position, others) in self.search(missing).await {
-            for (key, value) in others {
+        for (rank, found_at_rank) in self.search(missing).await {
+            for (key, value) in found_at_rank {
                 if found.contains_key(&key) {
                     continue;
                 }
-                match (value, unsure.get(&key)) {
+                match (value, failed_searches.get(&key)) {
                     (Err(failure), _) => {
-                        unsure.entry(key).or_insert(failure);
+                        failed_searches.entry(key).or_insert(failure);
                     }
-                    // A server at an earlier position has failed, and may have a newer value. Report that failure.
+                    // A server of an earlier rank has failed, and may have a newer value. Report that failure.
                     (Ok(_), Some(failure)) => {
                         found.insert(key, Err(Failure::clone(failure)));
                     }
                     (Ok(value), None) => {
-                        moves.push((key.clone(), position));
+                        moves.push((key.clone(), rank));
                         found.insert(key, Ok(value));
                     }
                 }
@@ -96,51 +95,47 @@ impl Moves<'_> {
         found.extend(arrived);
 
         // A server that cannot be asked may have a key that no other one has.
-        for (key, failure) in unsure {
+        for (key, failure) in failed_searches {
             found.entry(key).or_insert(Err(failure));
         }
 
         stream::iter(moves)
-            .for_each_concurrent(MOVES_AT_ONCE, |(key, position)| {
-                self.move_home(key.to_key(), position)
-            })
+            .for_each_concurrent(MOVES_AT_ONCE, |(key, rank)| self.move_home(key.to_key(), rank))
             .await;
     }
 
-    /// Asks the servers after each key's home for that key. Returns what was found at each position.
+    /// Asks the servers after each key's home for that key. Returns what was found at each rank.
     async fn search(&self, keys: Vec<&Element>) -> Vec<(usize, Found)> {
-        let next = 1..self.placement.positions().min(NEXT_SERVERS + 1);
+        let ranks = 1..self.placement.rank_count().min(SEARCHED_RANKS + 1);
         let searches =
-            next.clone().map(|position| self.remote.send(keys.clone(), self.placement, position));
-        next.zip(join_all(searches).await).collect()
+            ranks.clone().map(|rank| self.remote.send(keys.clone(), self.placement, rank));
+        ranks.zip(join_all(searches).await).collect()
     }
 
     /// Reads the copies of some keys on their former homes, before the keys are written.
     pub(super) async fn find_copies(&self, keys: Vec<&Element>) -> OldCopies {
-        let mut places = Vec::new();
+        let mut copy_locations = Vec::new();
         let mut failed = BTreeMap::new();
-        for (position, found) in self.search(keys).await {
+        for (rank, found) in self.search(keys).await {
             for (key, value) in found {
                 if let Err(failure) = value {
                     failed.insert(key, failure);
-                } else if let Some(server) =
-                    self.placement.servers_of(&key.to_key(), position).pop()
-                {
-                    places.push((server, key));
+                } else if let Some(server) = self.placement.servers_of(&key.to_key(), rank).pop() {
+                    copy_locations.push((server, key));
                 }
             }
         }
 
         // The search returns no contexts, and `remove_copies` needs them. So read each copy again, on its own.
-        let read = |(server, key): (Arc<Server>, Element)| async move {
-            let read =
+        let read_copy = |(server, key): (Arc<Server>, Element)| async move {
+            let result =
                 self.remote.call(&server, Method::GET, &path_of(&key.to_key()), Bytes::new()).await;
-            (key, server, read)
+            (key, server, result)
         };
-        let mut reads = stream::iter(places).map(read).buffer_unordered(MOVES_AT_ONCE);
+        let mut reads = stream::iter(copy_locations).map(read_copy).buffer_unordered(MOVES_AT_ONCE);
         let mut copies = Vec::new();
-        while let Some((key, server, read)) = reads.next().await {
-            match read {
+        while let Some((key, server, result)) = reads.next().await {
+            match result {
                 Ok(read) if read.status.is_server_error() => {
                     failed.insert(key, read.failure(&server));
                 }
@@ -173,16 +168,16 @@ impl Moves<'_> {
         stream::iter(copies).for_each_concurrent(MOVES_AT_ONCE, remove).await;
     }
 
-    /// Moves a key home from the server at this position in its order.
-    async fn move_home(&self, key: Bytes, position: usize) {
-        let server = |position| self.placement.servers_of(&key, position).pop();
-        // Either server is missing only if the placement is unknown, or has fewer servers than `position` needs.
-        let Some(home) = server(HOME) else { return };
-        let Some(other) = server(position) else { return };
+    /// Moves a key home from the server that has this rank for it.
+    async fn move_home(&self, key: Bytes, rank: usize) {
+        let server_at = |rank| self.placement.servers_of(&key, rank).pop();
+        // Either server is missing only if the placement is unknown, or has fewer servers than `rank` needs.
+        let Some(home) = server_at(HOME) else { return };
+        let Some(former_home) = server_at(rank) else { return };
 
-        if let Err(failure) = self.move_key(&key, &other, &home).await {
+        if let Err(failure) = self.move_key(&key, &former_home, &home).await {
             // If the home still lacks the key, the next read tries again.
-            debug!("cannot move a key from {}: {}", other.address, failure.message());
+            debug!("cannot move a key from {}: {}", former_home.address, failure.message());
         }
     }
 

@@ -52,13 +52,12 @@ impl RemotePairs {
     /// The start of each part, or the reason why that part cannot be read now.
     pub(super) async fn list_parts(&self) -> Vec<Result<Position, Failure>> {
         let placement = self.proxy.placement().await;
-        // `positions` is also the number of parts: 1 for a cluster, and otherwise the number of servers.
-        join_all((0..placement.positions()).map(|part| self.begin(&placement, part))).await
+        join_all((0..placement.part_count()).map(|part| self.start_of_part(&placement, part))).await
     }
 
     /// Checks that a part can be read now.
-    async fn begin(&self, placement: &Placement, part: usize) -> Result<Position, Failure> {
-        self.read(placement, part, "/v1/eventual/keys?limit=1&values=false").await?;
+    async fn start_of_part(&self, placement: &Placement, part: usize) -> Result<Position, Failure> {
+        self.read_from_part(placement, part, "/v1/eventual/keys?limit=1&values=false").await?;
         Ok(Position { part, after: None })
     }
 
@@ -67,14 +66,14 @@ impl RemotePairs {
         let placement = self.proxy.placement().await;
         let after = from.after.map(|key| format!("&after={}", query::encoded(&key)));
         let path = format!("/v1/eventual/keys?limit={PAGE_PAIRS_MAX}{}", after.unwrap_or_default());
-        let answer = self.read(&placement, from.part, &path).await?;
+        let answer = self.read_from_part(&placement, from.part, &path).await?;
         let page: Records = serde_json::from_slice(&answer.body).map_err(|error| {
             let message =
                 format!("a server sent an invalid list of keys: {error}. Check its version of kv");
             Failure::new(Code::BadPeer, message)
         })?;
 
-        let pairs = page.records.iter().filter_map(pair).collect();
+        let pairs = page.records.iter().filter_map(pair_of).collect();
         let pairs = self.without_outdated(pairs, &placement, from.part).await?;
 
         let after = page.next.and_then(|key| query::decoded(&key)).map(Bytes::from);
@@ -91,39 +90,38 @@ impl RemotePairs {
         part: usize,
     ) -> Result<Vec<Pair>, Failure> {
         let Placement::Separate(servers) = placement else { return Ok(pairs) };
-        let own_hash = servers.get(part).map(|server| server.hash);
+        let part_server_hash = servers.get(part).map(|server| server.hash);
 
         // Go through each key's servers in order, until this part's server comes up or another one has the key.
-        // Here, `position` is a place in a key's order of servers, and not a `Position` of the listing.
-        let mut newest = Vec::new();
+        let mut up_to_date = Vec::new();
         let mut undecided = pairs;
-        for position in 0..servers.len() {
-            let has_reached_own_server = |pair: &mut Pair| {
-                let at_position = placement.servers_of(&pair.key.to_key(), position);
-                at_position.first().map(|server| server.hash) == own_hash
+        for rank in 0..servers.len() {
+            let has_reached_part_server = |pair: &mut Pair| {
+                let at_rank = placement.servers_of(&pair.key.to_key(), rank);
+                at_rank.first().map(|server| server.hash) == part_server_hash
             };
-            newest.extend(undecided.extract_if(.., has_reached_own_server));
+            up_to_date.extend(undecided.extract_if(.., has_reached_part_server));
 
-            // Look up each remaining key on its server at this position. The result omits the keys that are absent.
+            // Look up each remaining key on its server of this rank. The result omits the keys that are absent.
             let keys = undecided.iter().map(|pair| &pair.key).collect();
-            let earlier = self.send(keys, placement, position).await;
+            let earlier = self.send(keys, placement, rank).await;
             if let Some(failure) = earlier.values().find_map(|value| value.as_ref().err()) {
                 return Err(failure.clone());
             }
             undecided.retain(|pair| !earlier.contains_key(&pair.key));
         }
-        Ok(newest)
+        Ok(up_to_date)
     }
 
     /// Sends a read to the servers of a part, one after the other, until one of them can answer it.
-    pub(super) async fn read(
+    pub(super) async fn read_from_part(
         &self,
         placement: &Placement,
         part: usize,
         path: &str,
     ) -> Result<Answer, Failure> {
         let mut servers = placement.servers_of_part(part);
-        servers.sort_by_cached_key(|server| server.cost(false));
+        servers.sort_by_cached_key(|server| server.cost_in_new_batch());
 
         let mut last_failure = no_server(placement);
         for server in servers {
@@ -142,7 +140,7 @@ impl RemotePairs {
 
 /// The pair in a record, with the newest of its siblings as the value. `None` if the record is malformed, or the pairs
 /// API cannot express its key as an `Element`.
-fn pair(record: &Record) -> Option<Pair> {
+fn pair_of(record: &Record) -> Option<Pair> {
     let key = Element::of_key(&query::decoded(&record.key)?)?;
     let newest_sibling = record.siblings.first().map(|sibling| &sibling.value_base64);
     let value = STANDARD.decode(record.value_base64.as_ref().or(newest_sibling)?).ok()?;

@@ -2,7 +2,7 @@
 //!
 //! The user names some servers when starting the proxy; these are the *listed* ones. The proxy regularly asks each
 //! server for its *ring*, which names its cluster, the members, and the owners of each partition of the keys.
-//! [`Placement::after`] turns the answers into a new placement.
+//! [`Placement::updated`] turns the answers into a new placement.
 //!
 //! In front of a cluster, the ring decides, and any owner of a key can serve it. An outdated ring does no harm,
 //! because nodes pass requests on to the owners.
@@ -54,19 +54,20 @@ impl Placement {
         !matches!(self, Self::Unknown(_))
     }
 
-    /// The servers that can serve a key now. In a cluster, these are its owners, and `position` is ignored.
+    /// The servers that can serve a key now. In a cluster, these are its owners, and `rank` is ignored.
     ///
-    /// Separate servers are ordered by their scores for the key, and the result is the one at `position`. The key's
-    /// home is at 0. A later server may still have the key from before its home was added to the list.
-    pub(super) fn servers_of(&self, key: &[u8], position: usize) -> Vec<Arc<Server>> {
+    /// Separate servers are ordered by their scores for the key, and the result is the one at `rank`. The key's
+    /// home has rank 0. A later server may still have the key from before its home was added to the list.
+    pub(super) fn servers_of(&self, key: &[u8], rank: usize) -> Vec<Arc<Server>> {
         match self {
             Self::Unknown(_) => Vec::new(),
             Self::Cluster(Cluster { owners, .. }) => {
+                // A node sends no ring with more partitions than a `u16` can count.
                 let partitions = u16::try_from(owners.len()).unwrap_or_default();
                 let partition = usize::from(partition_of(key, partitions));
                 owners.get(partition).cloned().unwrap_or_default()
             }
-            Self::Separate(servers) => match ordered(servers, key).get(position) {
+            Self::Separate(servers) => match ranked(servers, key).get(rank) {
                 Some(server) => vec![Arc::clone(server)],
                 None => Vec::new(),
             },
@@ -84,12 +85,22 @@ impl Placement {
         all
     }
 
-    /// How many positions [`Self::servers_of`] has.
-    pub(super) fn positions(&self) -> usize {
+    /// How many ranks [`Self::servers_of`] has.
+    pub(super) fn rank_count(&self) -> usize {
         match self {
             Self::Unknown(_) | Self::Cluster(_) => 1,
             Self::Separate(servers) => servers.len(),
         }
+    }
+
+    /// Whether there are several separate servers, so that a key may have a copy on another one than its home.
+    pub(super) fn may_have_former_homes(&self) -> bool {
+        self.rank_count() > 1
+    }
+
+    /// How many parts [`Self::servers_of_part`] has: one for each rank.
+    pub(super) fn part_count(&self) -> usize {
+        self.rank_count()
     }
 
     /// The servers that can list one part of all keys. A cluster is a single part, and each separate server is a part
@@ -104,12 +115,14 @@ impl Placement {
 
     /// The placement after the servers have answered; `None` if nobody has said anything new. `listed` are
     /// the servers that the user has named.
-    pub(super) fn after(&self, listed: &[Arc<Server>], answers: &[RingAnswer]) -> Option<Self> {
-        let current = match self {
+    pub(super) fn updated(&self, listed: &[Arc<Server>], answers: &[RingAnswer]) -> Option<Self> {
+        let current_cluster_id = match self {
             Self::Cluster(cluster) => Some(&cluster.id),
             Self::Unknown(_) | Self::Separate(_) => None,
         };
-        let is_current = |ring: &Ring| current.is_some() && ring.cluster.as_ref() == current;
+        let is_current = |ring: &Ring| {
+            current_cluster_id.is_some() && ring.cluster.as_ref() == current_cluster_id
+        };
 
         // A ring with a single member is that of a separate server, unless the current cluster has shrunk to it. If the
         // user has named members of several clusters, the current one wins, and otherwise the one with the lowest id,
@@ -120,7 +133,7 @@ impl Placement {
             .filter(|ring| ring.members.len() > 1 || is_current(ring))
             .max_by_key(|ring| (is_current(ring), Reverse(&ring.cluster), ring.epoch));
         if let Some(ring) = newest {
-            return Some(Self::Cluster(self.cluster(ring, listed, answers)));
+            return Some(Self::Cluster(self.cluster_of(ring, listed, answers)));
         }
 
         // No cluster of several members has answered. A node that is alone in its cluster is a separate server. A node
@@ -131,7 +144,7 @@ impl Placement {
     }
 
     /// The cluster that a ring describes. Known servers are reused, with their connections and statistics.
-    fn cluster(&self, ring: &Ring, listed: &[Arc<Server>], answers: &[RingAnswer]) -> Cluster {
+    fn cluster_of(&self, ring: &Ring, listed: &[Arc<Server>], answers: &[RingAnswer]) -> Cluster {
         let previous_members = match self {
             Self::Cluster(cluster) => cluster.members.as_slice(),
             Self::Unknown(_) | Self::Separate(_) => &[],
@@ -172,11 +185,11 @@ impl Placement {
 }
 
 /// All servers by descending score for a key, so that its home comes first.
-fn ordered<'a>(servers: &'a [Arc<Server>], key: &[u8]) -> Vec<&'a Arc<Server>> {
+fn ranked<'a>(servers: &'a [Arc<Server>], key: &[u8]) -> Vec<&'a Arc<Server>> {
     let key = hash::of(key);
-    let mut ordered: Vec<&Arc<Server>> = servers.iter().collect();
-    ordered.sort_by_cached_key(|server| Reverse(hash::of_value(&(server.hash, key))));
-    ordered
+    let mut ranked: Vec<&Arc<Server>> = servers.iter().collect();
+    ranked.sort_by_cached_key(|server| Reverse(hash::of_value(&(server.hash, key))));
+    ranked
 }
 
 #[cfg(test)]
@@ -237,20 +250,20 @@ mod tests {
         let listed = servers(1..3);
         let waiting = r#"{"node":"a","cluster":null,"epoch":null,"members":{},"partitions":[]}"#;
         let answers = [RingAnswer { server: Arc::clone(&listed[0]), ring: ring(waiting) }];
-        assert!(unknown().after(&listed, &answers).is_none(), "it is not in a cluster yet");
+        assert!(unknown().updated(&listed, &answers).is_none(), "it is not in a cluster yet");
 
         let members = r#"{"node":"a","cluster":"c","epoch":2,"members":{"a":"a:1","b":"b:1"},"partitions":[{"partition":0,"owners":["b","a"]}]}"#;
         let answers = [RingAnswer { server: Arc::clone(&listed[0]), ring: ring(members) }];
-        let placement = unknown().after(&listed, &answers).unwrap();
+        let placement = unknown().updated(&listed, &answers).unwrap();
         let owners = placement.servers_of(b"k", 0);
         let addresses: Vec<&str> = owners.iter().map(|owner| owner.address.as_str()).collect();
         assert_eq!(addresses, ["b:1", "127.0.0.1:1"], "the proxy has reached a at this address");
-        assert!(placement.after(&listed, &[]).is_none());
+        assert!(placement.updated(&listed, &[]).is_none());
 
         // A member that is left alone is still the cluster.
         let alone = r#"{"node":"a","cluster":"c","epoch":3,"members":{"a":"a:1"},"partitions":[{"partition":0,"owners":["a"]}]}"#;
         let answers = [RingAnswer { server: Arc::clone(&listed[0]), ring: ring(alone) }];
-        assert!(matches!(placement.after(&listed, &answers), Some(Placement::Cluster(_))));
-        assert!(matches!(unknown().after(&listed, &answers), Some(Placement::Separate(_))));
+        assert!(matches!(placement.updated(&listed, &answers), Some(Placement::Cluster(_))));
+        assert!(matches!(unknown().updated(&listed, &answers), Some(Placement::Separate(_))));
     }
 }

@@ -20,18 +20,18 @@ use crate::server::limits::{Reservation, Shortage, with_copies};
 use crate::server::mutex::lock;
 
 /// The most bytes of a response that does not announce its length. Nodes always announce it.
-const UNANNOUNCED_MAX: u64 = 1 << 20;
+const UNANNOUNCED_BYTES_MAX: u64 = 1 << 20;
 /// The size of the buffers of a connection, in bytes.
 const BUFFER_BYTES: usize = 40 << 10;
 
 /// How long a connection may take to open.
 const CONNECT_WAIT: Duration = Duration::from_secs(1);
-/// How long an unused connection stays open. Nodes wait longer before they close an idle connection.
+/// How long an idle connection stays open. Nodes wait longer before they close an idle connection.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An open connection without a request.
 #[derive(Debug)]
-struct Unused {
+struct IdleConnection {
     connection: SendRequest<Body>,
     since: Instant,
 }
@@ -40,7 +40,7 @@ struct Unused {
 #[derive(Debug, Default)]
 pub(super) struct Pool {
     /// The connections that can be used again, oldest first.
-    unused: Mutex<VecDeque<Unused>>,
+    idle: Mutex<VecDeque<IdleConnection>>,
     /// When the headers of the latest response arrived, even if its body was never read.
     responded_at: Mutex<Option<Instant>>,
 }
@@ -61,39 +61,18 @@ impl Pool {
     pub(super) async fn send(
         &self,
         address: &str,
-        mut request: Request<Body>,
+        request: Request<Body>,
         reservation: &Reservation,
     ) -> Result<Response<Bytes>, NoResponse> {
         let is_write = matches!(*request.method(), Method::PUT | Method::DELETE);
 
-        // The server may have closed an unused connection. A request that was not sent moves on to the next one.
-        let (connection, response) = loop {
-            let unused = lock(&self.unused).pop_back();
-            let is_new = unused.is_none();
-            let mut connection = match unused {
-                Some(unused) => unused.connection,
-                // Boxed, so that the future of every other request stays small.
-                None => Box::pin(connect(address)).await.map_err(NoResponse::NotSent)?,
-            };
-
-            // An error can be ignored here: if the connection is closed, `try_send_request` hands the request back.
-            let _ = connection.ready().await;
-            match connection.try_send_request(request).await {
-                Ok(response) => break (connection, response),
-                // `take_message` returns the request only if none of it was sent.
-                Err(mut error) => match error.take_message() {
-                    Some(_) if is_new => return Err(NoResponse::NotSent(cause(error.error()))),
-                    Some(unsent) => request = unsent,
-                    None => return Err(NoResponse::Interrupted(cause(error.error()))),
-                },
-            }
-        };
+        let (connection, response) = self.send_on_any_connection(address, request).await?;
         *lock(&self.responded_at) = Some(Instant::now());
 
         let (head, body) = response.into_parts();
         // Memory is reserved before the body is read, also for the copies that decoding and encoding will make.
-        let bytes = body.size_hint().exact().unwrap_or(UNANNOUNCED_MAX);
-        if is_write && bytes <= UNANNOUNCED_MAX {
+        let bytes = body.size_hint().exact().unwrap_or(UNANNOUNCED_BYTES_MAX);
+        if is_write && bytes <= UNANNOUNCED_BYTES_MAX {
             // The client must learn the outcome of a write, so the memory is taken even if none is free. The response
             // is no longer than the request.
             reservation.force(with_copies(bytes));
@@ -105,9 +84,41 @@ impl Pool {
         }
 
         let body = to_bytes(Body::new(body), usize::try_from(bytes).unwrap_or(usize::MAX)).await;
-        let body = body.map_err(|error| NoResponse::Interrupted(cause(&error)))?;
+        let body = body.map_err(|error| NoResponse::Interrupted(root_cause(&error)))?;
         self.put_back(connection);
         Ok(Response::from_parts(head, body))
+    }
+
+    /// Sends a request on an idle connection or a new one, and waits for the headers of the response.
+    async fn send_on_any_connection(
+        &self,
+        address: &str,
+        mut request: Request<Body>,
+    ) -> Result<(SendRequest<Body>, Response<hyper::body::Incoming>), NoResponse> {
+        // The server may have closed an idle connection. A request that was not sent moves on to the next one.
+        loop {
+            let idle = lock(&self.idle).pop_back();
+            let is_new = idle.is_none();
+            let mut connection = match idle {
+                Some(idle) => idle.connection,
+                // Boxed, so that the future of every other request stays small.
+                None => Box::pin(connect(address)).await.map_err(NoResponse::NotSent)?,
+            };
+
+            // An error can be ignored here: if the connection is closed, `try_send_request` hands the request back.
+            let _ = connection.ready().await;
+            match connection.try_send_request(request).await {
+                Ok(response) => return Ok((connection, response)),
+                // `take_message` returns the request only if none of it was sent.
+                Err(mut error) => match error.take_message() {
+                    Some(_) if is_new => {
+                        return Err(NoResponse::NotSent(root_cause(error.error())));
+                    }
+                    Some(unsent) => request = unsent,
+                    None => return Err(NoResponse::Interrupted(root_cause(error.error()))),
+                },
+            }
+        }
     }
 
     pub(super) fn has_responded_within(&self, time: Duration) -> bool {
@@ -117,32 +128,32 @@ impl Pool {
     /// Keeps a connection for later requests, and closes those that have been idle for too long. Closing them needs no
     /// timer: the proxy regularly asks each server for its ring, and each such request ends here.
     fn put_back(&self, connection: SendRequest<Body>) {
-        let mut unused = lock(&self.unused);
+        let mut idle = lock(&self.idle);
         let now = Instant::now();
 
-        while unused.front().is_some_and(|oldest| oldest.since + IDLE_TIMEOUT < now) {
-            unused.pop_front();
+        while idle.front().is_some_and(|oldest| oldest.since + IDLE_TIMEOUT < now) {
+            idle.pop_front();
         }
-        unused.push_back(Unused { connection, since: now });
+        idle.push_back(IdleConnection { connection, since: now });
     }
 }
 
 async fn connect(address: &str) -> Result<SendRequest<Body>, String> {
     let found = crate::server::names::look_up(address).await?;
     let stream = timeout(CONNECT_WAIT, TcpStream::connect(&found[..])).await;
-    let stream = stream.map_err(|_| "timed out")?.map_err(|error| cause(&error))?;
-    stream.set_nodelay(true).map_err(|error| cause(&error))?;
+    let stream = stream.map_err(|_| "timed out")?.map_err(|error| root_cause(&error))?;
+    stream.set_nodelay(true).map_err(|error| root_cause(&error))?;
 
     let handshake =
         http1::Builder::new().max_buf_size(BUFFER_BYTES).handshake(TokioIo::new(stream)).await;
-    let (sender, connection) = handshake.map_err(|error| cause(&error))?;
+    let (sender, connection) = handshake.map_err(|error| root_cause(&error))?;
     // The task ends when the sender is dropped. Its errors reach the request that they affect.
     tokio::spawn(connection);
     Ok(sender)
 }
 
 /// The error at the bottom of a chain of errors.
-fn cause(error: &dyn Error) -> String {
+fn root_cause(error: &dyn Error) -> String {
     let mut cause = error;
     while let Some(source) = cause.source() {
         cause = source;

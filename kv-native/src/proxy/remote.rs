@@ -26,10 +26,8 @@ use crate::server::connections::Peer;
 use crate::server::limits::Reservation;
 use crate::server::secure::Reach;
 
-/// The position of a key's home in the list of servers that may have the key.
-///
-/// Among servers that form no cluster, the home comes first and possible former homes follow. So `positions() > 1`
-/// below means that there are several such servers. A cluster has only this position, which stands for all owners.
+/// The rank of a key's home. Among servers that form no cluster, the home comes first, and possible former homes
+/// follow. A cluster has only this rank, which stands for all owners.
 pub(super) const HOME: usize = 0;
 
 /// The pairs on all servers, for one request of a client.
@@ -76,7 +74,7 @@ impl RemotePairs {
         path: &str,
         body: Bytes,
     ) -> Result<Answer, Failure> {
-        server.check()?;
+        server.refuse_if_silent()?;
         server.call(method, path, &self.headers, body, &self.reservation).await
     }
 
@@ -109,16 +107,15 @@ impl PairStore for RemotePairs {
         let placement = self.proxy.placement().await;
         let moves = Moves { remote: self, placement: &placement };
 
-        // Without a cluster, a key may still have copies on former homes.
-        let OldCopies { mut copies, mut failed } = if placement.positions() > 1 {
+        let OldCopies { mut copies, mut failed } = if placement.may_have_former_homes() {
             let keys = pairs.iter().map(|pair| &pair.key).collect();
             Box::pin(moves.find_copies(keys)).await
         } else {
             OldCopies::default()
         };
 
-        let ready = pairs.iter().filter(|pair| !failed.contains_key(&pair.key)).collect();
-        for (key, outcome) in self.send(ready, &placement, HOME).await {
+        let writable = pairs.iter().filter(|pair| !failed.contains_key(&pair.key)).collect();
+        for (key, outcome) in self.send(writable, &placement, HOME).await {
             if let Err(failure) = outcome {
                 failed.insert(key, failure);
             }
@@ -136,8 +133,7 @@ impl PairStore for RemotePairs {
         let placement = self.proxy.placement().await;
         let mut found = self.send(keys.iter().collect(), &placement, HOME).await;
 
-        // Without a cluster, the missing keys may still be on former homes.
-        if found.len() < keys.len() && placement.positions() > 1 {
+        if found.len() < keys.len() && placement.may_have_former_homes() {
             let moves = Moves { remote: self, placement: &placement };
             // Boxed, so that the future of every other request stays small.
             Box::pin(moves.find_and_move(&keys, &mut found)).await;

@@ -26,29 +26,29 @@ const ANSWER_WAIT: Duration = Duration::from_secs(1);
 /// The pause before the servers are asked again.
 const PAUSE: Duration = Duration::from_secs(2);
 /// The pause as long as no server has said where keys are.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
+const PAUSE_WHILE_UNKNOWN: Duration = Duration::from_millis(100);
 
 impl Proxy {
     /// Asks all servers again and again. Their answers also show which of them are up. Never returns.
     pub(super) async fn follow_servers(self: Arc<Self>) {
-        let mut refusals = BTreeSet::new();
+        let mut logged_refusals = BTreeSet::new();
         loop {
             let current = Arc::clone(&self.placement.borrow());
             let asked = current.all_servers(&self.servers).into_iter();
             let answers = join_all(asked.map(|server| self.ring_of(server))).await;
 
             let failures = || answers.iter().filter_map(|answer| answer.as_ref().err());
-            refusals = log_refusals(&refusals, failures());
+            logged_refusals = log_new_refusals(&logged_refusals, failures());
 
             // Until a server has said where keys are, clients get an error that quotes a failure of this round.
             let still_unknown =
-                if current.is_known() { None } else { failures().next().map(unknown) };
+                if current.is_known() { None } else { failures().next().map(unknown_placement) };
             let rings: Vec<RingAnswer> = answers.into_iter().flatten().collect();
             // `None` means that the current placement stays.
-            let next = current.after(&self.servers, &rings).or(still_unknown);
+            let next = current.updated(&self.servers, &rings).or(still_unknown);
 
             let is_known = next.as_ref().unwrap_or(&current).is_known();
-            let pause = if is_known { PAUSE } else { FIRST_PAUSE };
+            let pause = if is_known { PAUSE } else { PAUSE_WHILE_UNKNOWN };
             if let Some(next) = next {
                 log_change(&current, &next);
                 self.placement.send_replace(Arc::new(next));
@@ -62,17 +62,17 @@ impl Proxy {
         let reservation = Reservation::own(&self.connections.limits);
         let call = server.call(Method::GET, "/v1/ring", &self.headers, Bytes::new(), &reservation);
         // The first `?` is for the timeout, and the second for a failure of the call.
-        let answer = timeout(ANSWER_WAIT, call).await.map_err(|_| server.late())??;
+        let answer = timeout(ANSWER_WAIT, call).await.map_err(|_| server.note_late_answer())??;
 
         match serde_json::from_slice(&answer.body) {
             Ok(ring) if answer.status == StatusCode::OK => Ok(RingAnswer { server, ring }),
-            _ => Err(for_operator(answer.failure(&server), &server)),
+            _ => Err(reworded_for_operator(answer.failure(&server), &server)),
         }
     }
 }
 
 /// Rewords a refusal of the proxy's own request. The server's advice is for clients, who can do nothing about it.
-fn for_operator(failure: Failure, server: &Server) -> Failure {
+fn reworded_for_operator(failure: Failure, server: &Server) -> Failure {
     let advice = match failure.code() {
         Code::Unauthenticated | Code::TokenEnded | Code::PermissionDenied => {
             "start the proxy with --token-file and a valid token of a user with the role view"
@@ -92,7 +92,7 @@ fn for_operator(failure: Failure, server: &Server) -> Failure {
 
 /// Logs the refusals that are new since the last round, and returns all of this round. A *refusal* is a failure with a
 /// status of 4xx.
-fn log_refusals<'a>(
+fn log_new_refusals<'a>(
     before: &BTreeSet<String>,
     failures: impl Iterator<Item = &'a Failure>,
 ) -> BTreeSet<String> {
@@ -105,7 +105,7 @@ fn log_refusals<'a>(
 }
 
 /// The placement as long as no server has said where keys are, with the failure of one of them.
-fn unknown(failure: &Failure) -> Placement {
+fn unknown_placement(failure: &Failure) -> Placement {
     let message = format!("the proxy does not yet know where keys are: {}", failure.message());
     Placement::Unknown(Failure::new(Code::NodeUnreachable, message))
 }

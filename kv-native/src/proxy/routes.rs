@@ -34,20 +34,21 @@ use crate::service::metrics;
 /// Answers the requests to a proxy.
 pub(super) fn handler(proxy: Arc<Proxy>) -> Handler {
     // Makes the handler for a read of the keys in the body. `wanted` chooses between their values and their presence.
-    let read = |wanted| {
-        move |mut from: RemotePairs, body: Body| async move {
-            from.wanted = wanted;
-            pairs::read(&from, wanted, body).await
+    let read_handler = |wanted| {
+        move |mut remote: RemotePairs, body: Body| async move {
+            remote.wanted = wanted;
+            pairs::read(&remote, wanted, body).await
         }
     };
 
     let router = Router::new()
-        .route("/set", put(async |to: RemotePairs, body: Body| pairs::set(&to, body).await))
+        .route("/set", put(async |remote: RemotePairs, body: Body| pairs::set(&remote, body).await))
         .route(
             "/fetch",
-            get(async |from: RemotePairs| pairs::list(from).await).post(read(Wanted::Values)),
+            get(async |remote: RemotePairs| pairs::list(remote).await)
+                .post(read_handler(Wanted::Values)),
         )
-        .route("/query", post(read(Wanted::Presence)))
+        .route("/query", post(read_handler(Wanted::Presence)))
         .route("/locate", get(locate))
         .route("/health", get(health))
         .route("/metrics", get(metrics))
@@ -58,9 +59,9 @@ pub(super) fn handler(proxy: Arc<Proxy>) -> Handler {
 }
 
 /// Tells a client which servers store a key.
-async fn locate(from: RemotePairs, uri: Uri) -> Result<Response, Failure> {
+async fn locate(remote: RemotePairs, uri: Uri) -> Result<Response, Failure> {
     let key = pairs::key_to_locate(&uri)?.to_key();
-    let placement = from.proxy.placement().await;
+    let placement = remote.proxy.placement().await;
     let path = uri.path_and_query().map_or("/locate", |path| path.as_str());
 
     // Without a cluster, the proxy works out the key's *home* server itself. But only the servers know whether the
@@ -68,7 +69,7 @@ async fn locate(from: RemotePairs, uri: Uri) -> Result<Response, Failure> {
     if let Placement::Separate(_) = &*placement {
         let servers = placement.servers_of(&key, HOME);
         for server in &servers {
-            let answer = from.call(server, Method::GET, path, Bytes::new()).await;
+            let answer = remote.call(server, Method::GET, path, Bytes::new()).await;
             if let Ok(answer) = answer
                 && answer.status.is_client_error()
             {
@@ -80,9 +81,9 @@ async fn locate(from: RemotePairs, uri: Uri) -> Result<Response, Failure> {
         return Ok(Json(pairs::KeyOwners { servers }).into_response());
     }
 
-    // Any member of a cluster can answer. `read` takes the number of a *part* of the keys, and a cluster is one part.
+    // A cluster has all keys in one part, so any member can answer.
     let only_part = 0;
-    let answer = from.read(&placement, only_part, path).await?;
+    let answer = remote.read_from_part(&placement, only_part, path).await?;
     let servers: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
     Ok(Json(servers).into_response())
 }
@@ -139,11 +140,11 @@ impl Guarded for Proxy {
     }
 
     /// Refuses requests from other proxies, which mark theirs with the header `KV-Proxy`.
-    async fn authorize<F: Future<Output = Response> + Send>(
+    async fn authorize<Responding: Future<Output = Response> + Send>(
         &self,
         _: &Peer,
         request: Request,
-        next: impl FnOnce(Request) -> F + Send,
+        next: impl FnOnce(Request) -> Responding + Send,
     ) -> Response {
         if !request.headers().contains_key(PROXY) {
             return next(request).await;

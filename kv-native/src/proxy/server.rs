@@ -1,8 +1,8 @@
 //! A server behind the proxy: how to reach it, and how it has been doing.
 //!
-//! A client sends the proxy a list of keys, and the proxy sends each server a shorter *list* with that server's share.
+//! A client sends the proxy a list of keys, and the proxy sends each server a *batch* with that server's share.
 //! If several servers have a key, it goes to the one with the lowest [`Cost`]. So each [`Server`] tracks its latency,
-//! and the lists that it is working on ([`Load`]).
+//! and the batches that it is working on ([`Load`]).
 //!
 //! A server is *failing* if its last request got no answer. It is then the last choice. It is *silent* if it answers
 //! nothing at all. Requests of clients then fail at once, until the server answers one of the proxy's own requests.
@@ -29,7 +29,7 @@ use crate::server::limits::{self, Cause, Reservation, Shortage};
 const ANSWER_WAIT: Duration = Duration::from_secs(8);
 /// A request that times out makes its server silent only if the server has answered nothing else within this time.
 /// Otherwise, the server is only slow, and still gets requests.
-const SILENCE: Duration = Duration::from_secs(4);
+const SILENCE_MIN: Duration = Duration::from_secs(4);
 /// The most requests to a server at a time. Each takes a connection there, too.
 const REQUESTS_MAX: u64 = 256;
 /// How long a further request waits until one of those has ended.
@@ -38,7 +38,7 @@ const PERMIT_WAIT: Duration = Duration::from_secs(1);
 /// on every server.
 const SHORT_BYTES: usize = 4 << 10;
 
-/// About how long a server needs for each key of a list, in microseconds.
+/// About how long a server needs for each key of a batch, in microseconds.
 const KEY_MICROS: u64 = 50;
 
 /// A server, and how it has been doing.
@@ -53,15 +53,15 @@ pub(super) struct Server {
     pool: Pool,
     /// The `REQUESTS_MAX` permits for requests, which all clients of the proxy share.
     permits: Arc<limits::Pool>,
-    /// How many lists the server is working on for this proxy.
-    lists: AtomicU64,
-    /// How many keys those lists have.
+    /// How many batches the server is working on for this proxy.
+    batches: AtomicU64,
+    /// How many keys those batches have.
     keys: AtomicU64,
     /// How long short requests take on average, in microseconds; 0 if unknown.
-    latency: AtomicU64,
+    latency_us: AtomicU64,
     /// Whether the last request got no answer.
     is_failing: AtomicBool,
-    /// Whether the last request got no answer within [`ANSWER_WAIT`], and no other one for [`SILENCE`].
+    /// Whether the last request got no answer within [`ANSWER_WAIT`], and no other one for [`SILENCE_MIN`].
     is_silent: AtomicBool,
 }
 
@@ -82,9 +82,9 @@ impl Server {
             address,
             pool: Pool::default(),
             permits: limits::Pool::new(REQUESTS_MAX),
-            lists: AtomicU64::new(0),
+            batches: AtomicU64::new(0),
             keys: AtomicU64::new(0),
-            latency: AtomicU64::new(0),
+            latency_us: AtomicU64::new(0),
             is_failing: AtomicBool::new(false),
             is_silent: AtomicBool::new(false),
         }
@@ -106,7 +106,7 @@ impl Server {
             return Err(RequestError::Busy.into());
         };
 
-        let is_short = body.len() <= SHORT_BYTES;
+        let has_short_body = body.len() <= SHORT_BYTES;
         // The pairs API reads with POST, because the keys are in the body.
         let is_read = matches!(method, Method::GET | Method::POST);
         let mut request = Request::builder().method(method).uri(path).header(HOST, &self.address);
@@ -125,8 +125,8 @@ impl Server {
         let failure = match result {
             Ok(Ok(response)) => {
                 let (head, body) = response.into_parts();
-                let both_are_short = is_short && body.len() <= SHORT_BYTES;
-                self.answered(both_are_short.then(|| start.elapsed()));
+                let both_are_short = has_short_body && body.len() <= SHORT_BYTES;
+                self.note_answer(both_are_short.then(|| start.elapsed()));
                 return Ok(Answer { status: head.status, headers: head.headers, body });
             }
             Ok(Err(NoResponse::ReplyTooLarge(shortage))) => {
@@ -141,7 +141,8 @@ impl Server {
                 self.no_answer(&format!("did not send a complete answer ({cause})"), is_read)
             }
             Err(_) => {
-                self.is_silent.store(!self.pool.has_responded_within(SILENCE), Ordering::Relaxed);
+                let is_silent = !self.pool.has_responded_within(SILENCE_MIN);
+                self.is_silent.store(is_silent, Ordering::Relaxed);
                 self.no_answer(&format!("did not answer within {ANSWER_WAIT:?}"), is_read)
             }
         };
@@ -149,19 +150,21 @@ impl Server {
         Err(failure)
     }
 
-    /// The cost of sending one more key here. `has_own_list` says that the caller has already begun a list for this
-    /// server, which the key would join.
-    ///
-    /// The latency counts once for each list, and each key adds only `KEY_MICROS`. If the latency counted for each key,
-    /// a slightly faster server would get far more than its share of a long list.
-    pub(super) fn cost(&self, has_own_list: bool) -> Cost {
-        let latency = self.latency.load(Ordering::Relaxed).max(1);
-        let mut lists = self.lists.load(Ordering::Relaxed);
-        if !has_own_list {
-            lists += 1;
-        }
+    /// The cost of a key that joins a batch which the caller has already begun for this server.
+    pub(super) fn cost_in_open_batch(&self) -> Cost {
+        self.cost_with(self.batches.load(Ordering::Relaxed))
+    }
 
-        let waiting = latency.saturating_mul(lists);
+    /// The cost of a key, or of any other request, that needs a further batch.
+    pub(super) fn cost_in_new_batch(&self) -> Cost {
+        self.cost_with(self.batches.load(Ordering::Relaxed) + 1)
+    }
+
+    /// The latency counts once for each batch, and each key adds only `KEY_MICROS`. If the latency counted for each
+    /// key, a slightly faster server would get far more than its share of a long list.
+    fn cost_with(&self, batches: u64) -> Cost {
+        let latency_us = self.latency_us.load(Ordering::Relaxed).max(1);
+        let waiting = latency_us.saturating_mul(batches);
         let working = KEY_MICROS * self.keys.load(Ordering::Relaxed);
         Cost {
             is_failing: self.is_failing.load(Ordering::Relaxed),
@@ -170,7 +173,7 @@ impl Server {
     }
 
     /// Fails if the server has stopped answering, so that no request is sent to it.
-    pub(super) fn check(&self) -> Result<(), Failure> {
+    pub(super) fn refuse_if_silent(&self) -> Result<(), Failure> {
         if self.is_silent.load(Ordering::Relaxed) {
             return Err(
                 self.unavailable("is not responding; nothing was changed. Try again shortly")
@@ -180,23 +183,23 @@ impl Server {
     }
 
     /// Records that the server has not answered in time, although it may be only slow. Returns the failure.
-    pub(super) fn late(&self) -> Failure {
+    pub(super) fn note_late_answer(&self) -> Failure {
         self.is_failing.store(true, Ordering::Relaxed);
         self.unavailable("is not responding; nothing was changed. Check that its node is running")
     }
 
     /// Records an answer, with its duration if request and answer were short.
-    pub(super) fn answered(&self, took: Option<Duration>) {
+    pub(super) fn note_answer(&self, took: Option<Duration>) {
         self.is_failing.store(false, Ordering::Relaxed);
         self.is_silent.store(false, Ordering::Relaxed);
 
         let Some(took) = took.and_then(|took| u64::try_from(took.as_micros()).ok()) else { return };
         // A moving average, in which the new duration has a weight of a quarter.
-        let average = match self.latency.load(Ordering::Relaxed) {
+        let average = match self.latency_us.load(Ordering::Relaxed) {
             0 => took,
             before => before - before / 4 + took / 4,
         };
-        self.latency.store(average, Ordering::Relaxed);
+        self.latency_us.store(average, Ordering::Relaxed);
     }
 
     fn unavailable(&self, problem: &str) -> Failure {
@@ -218,21 +221,20 @@ impl Server {
     }
 }
 
-/// One list of keys, which counts towards the [cost](Server::cost) of its server until this is dropped.
+/// One batch of keys, which counts towards the [`Cost`] of its server until this is dropped.
 pub(super) struct Load {
     pub(super) server: Arc<Server>,
     keys: u64,
 }
 
 impl Load {
-    /// Begins an empty list.
+    /// Begins an empty batch.
     pub(super) fn new(server: Arc<Server>) -> Self {
-        server.lists.fetch_add(1, Ordering::Relaxed);
+        server.batches.fetch_add(1, Ordering::Relaxed);
         Self { server, keys: 0 }
     }
 
-    /// Adds a key.
-    pub(super) fn add(&mut self) {
+    pub(super) fn add_key(&mut self) {
         self.keys += 1;
         self.server.keys.fetch_add(1, Ordering::Relaxed);
     }
@@ -240,7 +242,7 @@ impl Load {
 
 impl Drop for Load {
     fn drop(&mut self) {
-        self.server.lists.fetch_sub(1, Ordering::Relaxed);
+        self.server.batches.fetch_sub(1, Ordering::Relaxed);
         self.server.keys.fetch_sub(self.keys, Ordering::Relaxed);
     }
 }
@@ -269,7 +271,7 @@ impl Answer {
         if self.status.is_client_error() { failure } else { failure.unknown() }
     }
 
-    /// Why some keys of a list failed.
+    /// Why some keys of a batch failed.
     pub(super) fn partial_failure(&self) -> Failure {
         let reason = self.headers.get(ERROR).and_then(|reason| reason.to_str().ok());
         let message = reason.unwrap_or("the server could not serve this key");
@@ -304,12 +306,12 @@ mod tests {
         };
         let passes_after_timeout = async |server: &Server| {
             assert!(!is_answered(server, "/never").await);
-            server.check().is_ok()
+            server.refuse_if_silent().is_ok()
         };
         let slow = Server::new(address.clone());
         let silent = Server::new(address);
         let other_client = async {
-            let mut ticks = interval(SILENCE / 10);
+            let mut ticks = interval(SILENCE_MIN / 10);
             while is_answered(&slow, "/").await {
                 ticks.tick().await;
             }

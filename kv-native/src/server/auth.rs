@@ -8,7 +8,7 @@ mod token;
 
 pub(crate) use expiring::ExpiringTokens;
 pub(crate) use kv_core::Identity;
-pub(crate) use password::{Password, matches};
+pub(crate) use password::{Password, password_matches};
 pub(crate) use token::{Lifetime, certified, seal, sign, unseal, user_of};
 
 use kv_core::model::auth::Hidden;

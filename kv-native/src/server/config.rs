@@ -42,30 +42,63 @@ pub const LISTEN: &str = "127.0.0.1:7101";
 /// The default number of partitions.
 pub const DEFAULT_PARTITIONS: u16 = 64;
 
+/// The longest name of a node or a zone, in bytes.
+const NAME_BYTES_MAX: usize = 64;
+
+/// How much of the host name goes into a default name. This leaves room for the port.
+const HOST_IN_NAME_BYTES_MAX: usize = 50;
+
 /// A variable of another program, and the option that it sets.
 struct Alias {
     variable: &'static str,
-    /// The name under which [`alias`] looks the variable up.
-    option: &'static str,
+    option: AliasedOption,
     /// Converts the variable to the option's value. The error describes valid values.
-    value: fn(&str) -> Result<String, &'static str>,
+    convert: fn(&str) -> Result<String, &'static str>,
+}
+
+/// An option that the variable of another program can set.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum AliasedOption {
+    Listen,
+    SecondListen,
+    Name,
+    Data,
+    Cluster,
+    Log,
+    Advertise,
+    /// Like `Cluster`, but the list has only addresses.
+    View,
+    CausalShards,
+    ShardFormat,
 }
 
 /// The variables of other programs that `kv` reads.
 const ALIASES: [Alias; 11] = [
-    Alias { variable: "PORT", option: "listen", value: any_address },
-    Alias { variable: "DKV_NODE_ID", option: "name", value: unchanged },
-    Alias { variable: "DKV_RPC_PORT", option: "listen", value: any_address },
+    Alias { variable: "PORT", option: AliasedOption::Listen, convert: any_address },
+    Alias { variable: "DKV_NODE_ID", option: AliasedOption::Name, convert: unchanged },
+    Alias { variable: "DKV_RPC_PORT", option: AliasedOption::Listen, convert: any_address },
     // `dkv` has separate ports for nodes and clients. `kv` listens on both, and each serves everything.
-    Alias { variable: "DKV_REST_PORT", option: "listen too", value: any_address },
-    Alias { variable: "DKV_DB_PATH", option: "data", value: unchanged },
-    Alias { variable: "DKV_CLUSTER", option: "cluster", value: unchanged },
-    Alias { variable: "DKV_LOG_LEVEL", option: "log", value: log_level },
+    Alias { variable: "DKV_REST_PORT", option: AliasedOption::SecondListen, convert: any_address },
+    Alias { variable: "DKV_DB_PATH", option: AliasedOption::Data, convert: unchanged },
+    Alias { variable: "DKV_CLUSTER", option: AliasedOption::Cluster, convert: unchanged },
+    Alias { variable: "DKV_LOG_LEVEL", option: AliasedOption::Log, convert: log_level },
     // The remaining variables are those of the sharded causal store. Its *view* is the list of its nodes.
-    Alias { variable: "SOCKET_ADDRESS", option: "advertise", value: causal::address },
-    Alias { variable: "VIEW", option: "view", value: causal::view },
-    Alias { variable: "SHARD_COUNT", option: "causal shards", value: causal::shard_count },
-    Alias { variable: "SHARD_FORMAT", option: "shard format", value: causal::shard_format },
+    Alias {
+        variable: "SOCKET_ADDRESS",
+        option: AliasedOption::Advertise,
+        convert: causal::address,
+    },
+    Alias { variable: "VIEW", option: AliasedOption::View, convert: causal::view },
+    Alias {
+        variable: "SHARD_COUNT",
+        option: AliasedOption::CausalShards,
+        convert: causal::shard_count,
+    },
+    Alias {
+        variable: "SHARD_FORMAT",
+        option: AliasedOption::ShardFormat,
+        convert: causal::shard_format,
+    },
 ];
 
 fn unchanged(value: &str) -> Result<String, &'static str> {
@@ -222,18 +255,21 @@ struct ListedNode {
 pub struct Misuse(pub String);
 
 impl NodeConfig {
-    /// Derives the configuration from the options; `variable` reads the environment for [`ALIASES`].
+    /// Derives the configuration from the options; `read_variable` reads the environment for [`ALIASES`].
     ///
     /// # Errors
     ///
     /// If an option or variable is invalid, or contradicts another.
-    pub fn of(args: &NodeArgs, variable: impl Fn(&str) -> Option<String>) -> Result<Self, Misuse> {
+    pub fn of(
+        args: &NodeArgs,
+        read_variable: impl Fn(&str) -> Option<String>,
+    ) -> Result<Self, Misuse> {
         // Note this first, because `with_aliases` may fill in the list.
         let has_cluster_option = !args.cluster.is_empty();
-        let args = &with_aliases(args, &variable)?;
+        let args = &with_aliases(args, &read_variable)?;
         let listed = parse_cluster_list(&args.cluster)?;
         let own_entry = own_entry(args, &listed)?;
-        let listen = listen_addresses(args, own_entry, &variable)?;
+        let listen = listen_addresses(args, own_entry, &read_variable)?;
 
         let name = args.name.clone().or_else(|| own_entry.map(|own| own.name.clone()));
         if let Some(name) = &name {
@@ -276,7 +312,7 @@ impl NodeConfig {
             only_joins: !joins.is_empty(),
             partitions: args.partitions,
             shards: args.shards,
-            causal: args.causal.resolved(&listed, &variable)?,
+            causal: args.causal.resolved(&listed, &read_variable)?,
             placement,
             seeds,
             log,
@@ -290,16 +326,16 @@ impl NodeConfig {
 fn listen_addresses(
     args: &NodeArgs,
     own_entry: Option<&ListedNode>,
-    variable: impl Fn(&str) -> Option<String>,
+    read_variable: impl Fn(&str) -> Option<String>,
 ) -> Result<Vec<Address>, Misuse> {
     if !args.listen.is_empty() {
         return parse_addresses(&args.listen);
     }
 
-    let first = alias("listen", &variable)?
+    let first = value_from_alias(AliasedOption::Listen, &read_variable)?
         .or_else(|| own_entry.map(|own| own.address.to_string()))
         .unwrap_or_else(|| LISTEN.to_owned());
-    match alias("listen too", &variable)? {
+    match value_from_alias(AliasedOption::SecondListen, &read_variable)? {
         Some(second) if second != first => parse_addresses(&[first, second]),
         _ => parse_addresses(&[first]),
     }
@@ -342,15 +378,15 @@ fn placement(args: &NodeArgs) -> Result<Placement, Misuse> {
 /// The aliases for the addresses to listen on are left to `listen_addresses`.
 fn with_aliases(
     args: &NodeArgs,
-    variable: impl Fn(&str) -> Option<String>,
+    read_variable: impl Fn(&str) -> Option<String>,
 ) -> Result<NodeArgs, Misuse> {
     let mut args = args.clone();
     if args.name.is_none() {
-        args.name = alias("name", &variable)?;
+        args.name = value_from_alias(AliasedOption::Name, &read_variable)?;
     }
 
     if args.advertise.is_none()
-        && let Some(own) = alias("advertise", &variable)?
+        && let Some(own) = value_from_alias(AliasedOption::Advertise, &read_variable)?
     {
         // The node must also listen on the advertised port, even if `--listen` or `KV_LISTEN` names another one, as in
         // a container image.
@@ -363,15 +399,15 @@ fn with_aliases(
     }
 
     if args.data.is_none() {
-        args.data = alias("data", &variable)?.map(PathBuf::from);
+        args.data = value_from_alias(AliasedOption::Data, &read_variable)?.map(PathBuf::from);
     }
     if args.log.is_none() {
-        args.log = alias("log", &variable)?;
+        args.log = value_from_alias(AliasedOption::Log, &read_variable)?;
     }
 
     if args.cluster.is_empty() && args.join.is_empty() {
-        let cluster = alias("cluster", &variable)?;
-        let view = alias("view", &variable)?;
+        let cluster = value_from_alias(AliasedOption::Cluster, &read_variable)?;
+        let view = value_from_alias(AliasedOption::View, &read_variable)?;
         if let Some(list) = cluster.or(view) {
             args.cluster = list.split(',').map(String::from).collect();
         }
@@ -380,15 +416,15 @@ fn with_aliases(
 }
 
 /// The value that another program's variable gives an option. An empty variable counts as unset.
-fn alias(
-    option: &str,
-    variable: impl Fn(&str) -> Option<String>,
+fn value_from_alias(
+    option: AliasedOption,
+    read_variable: impl Fn(&str) -> Option<String>,
 ) -> Result<Option<String>, Misuse> {
     for alias in ALIASES.iter().filter(|alias| alias.option == option) {
-        let Some(given) = variable(alias.variable).filter(|given| !given.is_empty()) else {
+        let Some(given) = read_variable(alias.variable).filter(|given| !given.is_empty()) else {
             continue;
         };
-        return match (alias.value)(given.trim()) {
+        return match (alias.convert)(given.trim()) {
             Ok(value) => Ok(Some(value)),
             Err(valid) => Err(Misuse(format!("{} takes {valid}, not {given:?}", alias.variable))),
         };
@@ -454,9 +490,9 @@ pub(crate) fn check_name(name: &str) -> Result<(), Misuse> {
 }
 
 fn check_name_of(what: &str, name: &str) -> Result<(), Misuse> {
-    let valid = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     let starts_well = name.bytes().next().is_some_and(|byte| byte.is_ascii_alphanumeric());
-    if starts_well && name.len() <= 64 && name.bytes().all(valid) {
+    if starts_well && name.len() <= NAME_BYTES_MAX && name.bytes().all(is_allowed) {
         return Ok(());
     }
     Err(Misuse(format!(
@@ -480,8 +516,7 @@ pub fn default_name(port: u16) -> String {
     let host = gethostname::gethostname().to_string_lossy().into_owned();
     let mut name: String =
         host.chars().filter(|char| char.is_ascii_alphanumeric() || "-.".contains(*char)).collect();
-    // This leaves room for the port within the 64 bytes that a name may have.
-    name.truncate(50);
+    name.truncate(HOST_IN_NAME_BYTES_MAX);
 
     let name = name.trim_start_matches(['-', '.']);
     format!("{}-{port}", if name.is_empty() { "kv" } else { name })
@@ -494,16 +529,16 @@ impl Address {
     ///
     /// If the host or the port is missing or invalid. The text says how to write an address.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let wrong =
+        let invalid =
             || format!("{text:?} is not a valid address; write HOST:PORT, such as {LISTEN}");
-        let (host, port) = text.trim().rsplit_once(':').ok_or_else(wrong)?;
+        let (host, port) = text.trim().rsplit_once(':').ok_or_else(invalid)?;
 
-        let bracketed = host.starts_with('[') && host.ends_with(']');
-        let valid = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-        if host.is_empty() || !(bracketed || host.bytes().all(valid)) {
-            return Err(wrong());
+        let is_ipv6 = host.starts_with('[') && host.ends_with(']');
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+        if host.is_empty() || !(is_ipv6 || host.bytes().all(is_allowed)) {
+            return Err(invalid());
         }
-        let port = port.parse().map_err(|_| wrong())?;
+        let port = port.parse().map_err(|_| invalid())?;
         Ok(Self { host: host.to_owned(), port })
     }
 

@@ -65,6 +65,12 @@ const PLACE_WAIT: Duration = Duration::from_secs(2);
 /// How long a connection counts as in use after a request.
 const IN_USE_TIME: Duration = Duration::from_secs(1);
 
+/// The first reading of the coarse clock.
+const CLOCK_START: u64 = 1;
+
+/// Stands for no time, which the clock never shows.
+const NO_TIME: u64 = 0;
+
 /// All connections to the process.
 #[derive(Debug)]
 pub(crate) struct Connections {
@@ -73,16 +79,15 @@ pub(crate) struct Connections {
     /// Wakes a connection that waits for a place.
     vacancy: Notify,
     /// The time of the last check of deadlines, in milliseconds. All times in this file come from this coarse clock.
-    /// The clock starts at 1, so that 0 can stand for "no time".
     now: AtomicU64,
     /// Whether connections with HTTP/2 are closed.
     refuses_http_2: AtomicBool,
     /// The number of requests that have arrived, but whose task has not run yet ([`streams::Unstarted`]). While there
     /// are many, the connections let those tasks run before they take in more requests.
-    unstarted: AtomicU64,
+    unstarted_requests: AtomicU64,
     /// Each [`OpenSocket`] has a receiver of this channel, so that a stopping server can wait until no WebSocket of a
     /// client is left.
-    sockets: watch::Sender<()>,
+    web_sockets: watch::Sender<()>,
 }
 
 /// The open connections.
@@ -114,8 +119,8 @@ struct Activity {
     refusals: AtomicU64,
     /// When the last request ended, or when the connection was opened if no request has ended yet.
     used_at: AtomicU64,
-    /// When the first byte of the next request's headers arrived; 0 while no headers are arriving.
-    head_at: AtomicU64,
+    /// When the first byte of the next request's headers arrived; [`NO_TIME`] while no headers are arriving.
+    headers_began_at: AtomicU64,
     /// The answers that are sent in parts.
     answers: Mutex<Vec<Sending>>,
     /// Set by each read from the socket. A link to another node checks and clears it, to notice a silent peer.
@@ -138,7 +143,7 @@ pub(crate) struct Connection {
     /// Whether the connection was served although there is no room to keep it.
     is_surplus: AtomicBool,
     /// Whether its requests arrive on a [`web_socket`].
-    is_socket: AtomicBool,
+    is_web_socket: AtomicBool,
     /// How the connection is protected; unknown until something was read from it.
     channel: OnceLock<Channel>,
     /// With HTTP/2, the parts of bodies that have arrived and that their handlers have not read yet.
@@ -180,10 +185,10 @@ impl Connections {
             limits,
             table: Mutex::default(),
             vacancy: Notify::new(),
-            now: AtomicU64::new(1),
+            now: AtomicU64::new(CLOCK_START),
             refuses_http_2: AtomicBool::new(false),
-            unstarted: AtomicU64::new(0),
-            sockets: watch::Sender::new(()),
+            unstarted_requests: AtomicU64::new(0),
+            web_sockets: watch::Sender::new(()),
         })
     }
 
@@ -208,19 +213,31 @@ impl Connections {
         let mut check = tokio::time::interval(CHECK_INTERVAL);
         loop {
             check.tick().await;
-            self.now.store(1 + start.elapsed().as_millis() as u64, Relaxed);
+            self.now.store(CLOCK_START + start.elapsed().as_millis() as u64, Relaxed);
 
             self.close_overdue();
-            let is_unused = |_: &Client, activity: &Activity| self.is_unused(activity);
-            // Each call closes one connection, until none is surplus or the next one is still in use.
-            while self.close_surplus(&mut lock(&self.table), is_unused) {}
+            self.close_unused_surplus();
+            self.end_unread_answers();
+        }
+    }
 
-            // The lock is released first: ending an answer may drop its connection, which needs the lock too.
-            let activities: Vec<_> =
-                lock(&self.table).all().map(|(_, activity)| Arc::clone(activity)).collect();
-            for activity in &activities {
-                activity.keep_answer_deadlines();
+    /// Closes served connections, until none is surplus or the next one is still in use.
+    fn close_unused_surplus(&self) {
+        let is_unused = |_: &Client, activity: &Activity| self.is_unused(activity);
+        loop {
+            let has_closed_one = self.close_surplus(&mut lock(&self.table), is_unused);
+            if !has_closed_one {
+                break;
             }
+        }
+    }
+
+    fn end_unread_answers(&self) {
+        // The lock is released first: ending an answer may drop its connection, which needs the lock too.
+        let activities: Vec<_> =
+            lock(&self.table).all().map(|(_, activity)| Arc::clone(activity)).collect();
+        for activity in &activities {
+            activity.keep_answer_deadlines();
         }
     }
 
@@ -245,16 +262,9 @@ impl Connections {
         address: Client,
         arrival: impl Future,
     ) -> Option<Arc<Connection>> {
-        let must_wait = |table: &Table| {
-            // True if the table is full and no address has more new connections than this one. `open` might then close
-            // a connection of this very address.
-            let own_count = table.new.by_address.get(&address).map_or(0, BTreeMap::len);
-            self.is_full(table)
-                && table.new.by_address.values().all(|other| other.len() <= own_count)
-        };
         let waits = {
             let mut table = lock(&self.table);
-            let waits = table.waiting < self.limits.waiting && must_wait(&table);
+            let waits = table.waiting < self.limits.waiting && self.must_wait(&table, &address);
             if waits {
                 table.waiting += 1;
             }
@@ -264,7 +274,7 @@ impl Connections {
         if waits {
             let place = async {
                 arrival.await;
-                while must_wait(&lock(&self.table)) {
+                while self.must_wait(&lock(&self.table), &address) {
                     self.vacancy.notified().await;
                 }
             };
@@ -273,6 +283,13 @@ impl Connections {
         }
 
         self.open(address)
+    }
+
+    /// Whether the table is full, and no address has more new connections than this one. `open` might then close a
+    /// connection of this very address.
+    fn must_wait(&self, table: &Table, address: &Client) -> bool {
+        let own_count = table.new.by_address.get(address).map_or(0, BTreeMap::len);
+        self.is_full(table) && table.new.by_address.values().all(|other| other.len() <= own_count)
     }
 
     fn is_full(&self, table: &Table) -> bool {
@@ -303,7 +320,7 @@ impl Connections {
             activity,
             is_served: AtomicBool::new(false),
             is_surplus: AtomicBool::new(false),
-            is_socket: AtomicBool::new(false),
+            is_web_socket: AtomicBool::new(false),
             channel: OnceLock::new(),
             backlogs: Backlogs::default(),
             abandoned: Notify::new(),
@@ -354,10 +371,11 @@ impl Connections {
                 continue;
             }
 
-            let head_at = activity.head_at.load(Relaxed);
-            let is_receiving_headers = head_at > 0;
-            if is_receiving_headers && self.is_overdue(head_at, SEND_WAIT) {
-                if activity.close() {
+            let headers_began_at = activity.headers_began_at.load(Relaxed);
+            let is_receiving_headers = headers_began_at != NO_TIME;
+            if is_receiving_headers && self.is_overdue(headers_began_at, SEND_WAIT) {
+                let was_open = activity.close();
+                if was_open {
                     self.limits.refusals.count(Cause::SlowUpload, address);
                 }
             } else if self.is_overdue(activity.used_at.load(Relaxed), self.limits.idle) {
@@ -490,7 +508,7 @@ impl Connection {
             self.all.limits.refusals.count(Cause::Connections, &self.address);
             return None;
         }
-        Some(OpenSocket { _receiver: self.all.sockets.subscribe() })
+        Some(OpenSocket { _receiver: self.all.web_sockets.subscribe() })
     }
 
     /// Moves the connection from the new ones to the served ones, and makes room for it there.
@@ -511,13 +529,13 @@ impl Connection {
     /// Stops the deadline for headers, once they or a whole message of a WebSocket have arrived. The connection's idle
     /// time keeps running.
     fn note_complete_arrival(&self) {
-        self.activity.head_at.store(0, Relaxed);
+        self.activity.headers_began_at.store(NO_TIME, Relaxed);
     }
 
     /// Records that a request has ended, so that the deadlines of the next one begin anew.
     fn note_use(&self) {
         self.activity.used_at.store(self.all.now(), Relaxed);
-        self.activity.head_at.store(0, Relaxed);
+        self.activity.headers_began_at.store(NO_TIME, Relaxed);
     }
 }
 
@@ -555,10 +573,12 @@ mod tests {
         all.open(Client::at([10, 0, 0, machine].into())).unwrap()
     }
 
+    const KNOWN_CALLER: bool = true;
+
     fn served(all: &Arc<Connections>, machine: u8) -> Arc<Connection> {
         let connection = open(all, machine);
         all.now.fetch_add(1, Relaxed);
-        drop(connection.begin(true));
+        drop(connection.begin(KNOWN_CALLER));
         connection
     }
 
@@ -571,8 +591,8 @@ mod tests {
         let all = connections(8);
         let open = [2, 1, 1, 1, 1, 1, 1].map(|machine| served(&all, machine));
         // Address 1 has the connections 1 to 6. The first is used again and the second stays in use, so 3 is closed.
-        drop(open[1].begin(true));
-        let busy = open[2].begin(true);
+        drop(open[1].begin(KNOWN_CALLER));
+        let busy = open[2].begin(KNOWN_CALLER);
         let _new = served(&all, 3);
         assert_eq!(closed(&open), [3]);
         drop((busy, open));
@@ -622,7 +642,7 @@ mod tests {
     fn headers_have_less_time_than_an_idle_connection() {
         let all = connections(8);
         let open = [served(&all, 1), served(&all, 1)];
-        open[1].activity.head_at.store(all.now(), Relaxed);
+        open[1].activity.headers_began_at.store(all.now(), Relaxed);
         for (seconds, expected) in [(9, &[][..]), (11, &[1]), (61, &[0, 1])] {
             all.now.store(seconds * 1_000, Relaxed);
             all.close_overdue();

@@ -41,8 +41,8 @@ use slow_reads::SlowReads;
 #[derive(Debug)]
 pub struct FileDisk {
     folder: Arc<Folder>,
-    /// Whether this handle syncs a growing file after each `STEP_BYTES`, and frees a removed one piece by piece. Only
-    /// the handles of jobs do.
+    /// Whether this handle syncs a growing file after each `SYNC_STEP_BYTES`, and frees a removed one piece by piece.
+    /// Only the handles of jobs do.
     works_in_steps: bool,
     /// Notices whether the recent reads have waited for the device.
     slow_reads: Arc<SlowReads>,
@@ -50,7 +50,7 @@ pub struct FileDisk {
 
 /// A job syncs its file after each step of this many bytes, as with `bytes_per_sync` in `RocksDB`. So a sync of the log
 /// never has to wait until the device has written a whole table.
-const STEP_BYTES: u64 = 1 << 20;
+const SYNC_STEP_BYTES: u64 = 1 << 20;
 
 /// A job frees a removed file in steps of this many bytes. Some file systems tell the device about freed blocks at
 /// once, and a sync of the log would have to wait for all of them.
@@ -68,6 +68,7 @@ impl FileDisk {
     pub fn open(path: &Path) -> Result<Self, FolderError> {
         let folder = Arc::new(Folder::open(path)?);
         for manifest in FileId::MANIFEST_SLOTS {
+            // A new folder has no manifests yet.
             let Ok(file) = folder.file(manifest) else { continue };
             rewrite_and_sync(&folder, &file).map_err(|error| FolderError::Unusable {
                 path: path.to_owned(),
@@ -119,7 +120,7 @@ impl FileDisk {
         buffer: Vec<u8>,
     ) -> Result<Vec<u8>, DiskError> {
         let file = self.folder.file(file)?;
-        self.slow_reads.watch(length, || file.read_into(offset, length, buffer))
+        self.slow_reads.measure(length, || file.read_into(offset, length, buffer))
     }
 
     /// A handle with which to check whether somebody has deleted files of the node.
@@ -130,7 +131,7 @@ impl FileDisk {
     /// A handle that makes this folder's log durable.
     #[must_use]
     pub fn log_sync(&self) -> LogSync {
-        LogSync { folder: Arc::clone(&self.folder), last: None, probes: Probes::default() }
+        LogSync { folder: Arc::clone(&self.folder), previous: None, probes: Probes::default() }
     }
 }
 
@@ -157,7 +158,7 @@ impl Disk for FileDisk {
         let before = file.len();
         file.write(before, bytes)?;
 
-        let has_completed_step = before / STEP_BYTES < file.len() / STEP_BYTES;
+        let has_completed_step = before / SYNC_STEP_BYTES < file.len() / SYNC_STEP_BYTES;
         if self.works_in_steps && has_completed_step {
             file.sync()?;
         }
@@ -229,17 +230,17 @@ impl JobDisk for FileDisk {
 #[derive(Debug)]
 pub struct LogSync {
     folder: Arc<Folder>,
-    last: Option<LastSync>,
+    previous: Option<PreviousSync>,
     /// Tests the device when a sync has nothing to write.
     probes: Probes,
 }
 
-/// What the next sync learns from the last one.
+/// What the next sync learns from the previous one.
 #[derive(Debug)]
-struct LastSync {
+struct PreviousSync {
     segment: FileId,
     /// The number of writes to the segment when the sync began.
-    writes: u64,
+    writes_at_start: u64,
     /// How many of those writes no earlier sync had covered.
     covered: u64,
     /// The number of writes when the sync ended.
@@ -262,38 +263,39 @@ impl LogSync {
     ///
     /// If the disk fails. It is then unknown what is durable, so every later call fails as well.
     pub fn sync(&mut self, upto: LogPosition) -> Result<LogPosition, DiskError> {
-        // `files` are the segments to sync, in order. `newest` is the segment that contains `upto`.
-        let files = self.folder.log(upto.segment);
+        let segments = self.folder.segments_up_to(upto.segment);
         let Ok(newest) = self.folder.file(upto.segment) else {
             // There is no such segment, so there are no further writes to wait for.
-            for file in &files {
-                self.folder.sync(file)?;
+            for segment in &segments {
+                self.folder.sync(segment)?;
             }
             return Ok(upto);
         };
         self.probes.before_sync(&self.folder, &newest, Instant::now())?;
 
-        // Give the clients of the last sync a moment to write again: one write is expected for each that it covered.
-        let last = self.last.take().filter(|last| last.segment == upto.segment);
-        if let Some(last) = &last {
-            let expected_writes = last.writes_at_end + last.covered;
-            let wait = (last.took / 8).min(Self::WAIT_MAX);
+        // Give the clients of the previous sync a moment to write again: one write is expected for each that it
+        // covered.
+        let previous = self.previous.take().filter(|previous| previous.segment == upto.segment);
+        if let Some(previous) = &previous {
+            let expected_writes = previous.writes_at_end + previous.covered;
+            let wait = (previous.took / 8).min(Self::WAIT_MAX);
             newest.await_writes(expected_writes, wait);
         }
 
         let began = Instant::now();
-        let writes = newest.writes();
+        let writes_at_start = newest.writes();
         let mut durable_end = 0;
-        for file in &files {
+        for segment in &segments {
             // The newest segment comes last, so after the loop this is the durable end of that segment.
-            durable_end = self.folder.sync(file)?;
+            durable_end = self.folder.sync(segment)?;
         }
 
-        self.last = Some(LastSync {
+        self.previous = Some(PreviousSync {
             segment: upto.segment,
-            writes,
+            writes_at_start,
             // The counter of a new segment starts at zero.
-            covered: writes.saturating_sub(last.map_or(0, |last| last.writes)),
+            covered: writes_at_start
+                .saturating_sub(previous.map_or(0, |previous| previous.writes_at_start)),
             writes_at_end: newest.writes(),
             took: began.elapsed(),
         });
@@ -365,7 +367,7 @@ mod tests {
         let table = FileId::table(1);
         disk.create(table, 0).unwrap();
         WAITED.take();
-        disk.append(table, &vec![0; STEP_BYTES as usize - 1]).unwrap();
+        disk.append(table, &vec![0; SYNC_STEP_BYTES as usize - 1]).unwrap();
         assert_waited_for(&[]);
         disk.append(table, b"more").unwrap();
         assert_waited_for(&[&path.join(table.name())]);

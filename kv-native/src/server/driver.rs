@@ -110,7 +110,7 @@ enum Phase {
     /// New requests are refused, and open ones are answered until this deadline.
     Draining(Instant),
     /// The node has logged that it stops cleanly, and waits until this deadline for that record to become durable.
-    Recording(Instant),
+    SyncingStop(Instant),
     /// The node must not serve, and ends at once.
     Refused(Ending),
 }
@@ -118,7 +118,7 @@ enum Phase {
 impl Phase {
     fn deadline(&self) -> Option<Instant> {
         match self {
-            Self::Draining(deadline) | Self::Recording(deadline) => Some(*deadline),
+            Self::Draining(deadline) | Self::SyncingStop(deadline) => Some(*deadline),
             Self::Serving | Self::HandingOver(_) | Self::Refused(_) => None,
         }
     }
@@ -141,20 +141,20 @@ pub(crate) struct Driver {
     /// whether this node runs on a copy of a data folder that is in use elsewhere.
     first_dials: FirstDials,
     /// Where the answers to the open requests go.
-    clients: BTreeMap<RequestId, AnswerSender>,
+    open_requests: BTreeMap<RequestId, AnswerSender>,
     workers: Workers,
     /// The threads that read blocks for the node.
     readers: Readers,
-    /// When the sync in progress was requested.
-    syncing: Option<Mono>,
+    /// `None` unless a sync is in progress.
+    sync_requested_at: Option<Mono>,
     meter: Arc<Meter>,
     limits: Arc<Limits>,
     events: EventLog,
     status: Publisher<PublishedState>,
     /// Whether the status must be published again.
-    status_stale: bool,
+    is_status_stale: bool,
     /// Until when the users and roles in the published status may be relied on.
-    current_until: Arc<CurrentUntil>,
+    users_current_until: Arc<CurrentUntil>,
     phase: Phase,
 }
 
@@ -168,8 +168,9 @@ pub(crate) fn start(
     recorder: Recorder,
 ) -> io::Result<(Handle, oneshot::Receiver<Ending>)> {
     let links = Links::new(node.hello().node, BacklogLimits::of_share(limits.budget.outgoing()));
-    let (status, status_seen) = Publisher::new(PublishedState::of(&node, &links, clock.now().mono));
-    let (handle, queues) = Handle::new(status_seen, limits, clock);
+    let (status, published_status) =
+        Publisher::new(PublishedState::of(&node, &links, clock.now().mono));
+    let (handle, queues) = Handle::new(published_status, limits, clock);
     let workers = Workers::start(&disk, handle.reporter())?;
     let readers = Readers::new(&disk, handle.reporter());
 
@@ -186,16 +187,16 @@ pub(crate) fn start(
         disk,
         clock,
         queues,
-        clients: BTreeMap::new(),
+        open_requests: BTreeMap::new(),
         workers,
         readers,
-        syncing: None,
+        sync_requested_at: None,
         meter: Arc::clone(handle.meter()),
         limits: Arc::clone(limits),
         events: EventLog::new(recorder),
         status,
-        status_stale: false,
-        current_until: Arc::clone(&handle.shared.current_until),
+        is_status_stale: false,
+        users_current_until: Arc::clone(&handle.shared.users_current_until),
         phase: Phase::Serving,
     };
 
@@ -305,9 +306,9 @@ impl Driver {
         match control {
             Control::Input(input) => {
                 if matches!(input, Input::Synced { .. })
-                    && let Some(since) = self.syncing.take()
+                    && let Some(since) = self.sync_requested_at.take()
                 {
-                    self.meter.sync((self.clock.mono() - since).0);
+                    self.meter.count_sync((self.clock.mono() - since).0);
                 }
                 self.handle(input);
             }
@@ -318,10 +319,10 @@ impl Driver {
                 let now = self.clock.mono();
                 self.change_links(|links| links.on_closed_as_unused(now, connection));
             }
-            Control::DialFailed { member, is_refused } => {
+            Control::DialFailed { member, nothing_listens } => {
                 self.first_dials.failed(member);
                 self.change_links(|links| links.on_dial_failed(member));
-                if is_refused {
+                if nothing_listens {
                     self.change_links(|links| links.on_dial_refused(member));
                 }
             }
@@ -374,21 +375,22 @@ impl Driver {
     /// Tells the node what has happened to its links.
     fn report_links(&mut self) {
         while let Some(input) = self.links.poll() {
-            self.status_stale |= matches!(input, Input::Link { .. });
-            self.step(input);
+            self.is_status_stale |= matches!(input, Input::Link { .. });
+            self.pass_to_node(input);
         }
     }
 
     fn send(&mut self, now: Mono, peer: NodeId, parcel: Parcel) {
         // If the link is dormant, this parcel makes it needed. The task that dials learns that from the status.
-        self.status_stale |= self.links.is_unneeded(peer);
+        self.is_status_stale |= self.links.is_unneeded(peer);
         self.framer.send(&mut self.links, now, peer, parcel);
     }
 
     /// Sends the messages that have gathered in this turn.
     fn flush(&mut self) {
         // Sending can take a link down. The node is told, and may then send further messages.
-        while self.framer.flush(&mut self.links, self.handled_at) {
+        while self.framer.is_gathering() {
+            self.framer.flush(&mut self.links, self.handled_at);
             self.report_links();
         }
         self.gathering_since = None;
@@ -403,7 +405,7 @@ impl Driver {
         let is_member = |peer: &Hello| layout.is_member(peer.node, peer.incarnation);
         let is_large = layout.is_large(self.node.settings()) && status.is_member();
         self.change_links(|links| links.review(now, is_large, is_member));
-        self.status_stale |= status.dormant != self.links.dormant_count();
+        self.is_status_stale |= status.dormant != self.links.dormant_count();
     }
 
     fn on_arrival(&mut self, arrival: Arrival) {
@@ -418,7 +420,7 @@ impl Driver {
                 }
 
                 // The link is published at once: log lines name the peer, and the side that dialled looks for it.
-                self.status_stale = true;
+                self.is_status_stale = true;
                 self.publish();
                 self.report_links();
                 let _ = verdict.send(decision);
@@ -502,15 +504,14 @@ impl Driver {
         if client.answer.is_closed() {
             return;
         }
-        // Only the last two phases of a stop have a deadline, and both refuse new requests.
-        let is_stopping = self.phase.deadline().is_some();
+        let is_stopping = matches!(self.phase, Phase::Draining(_) | Phase::SyncingStop(_));
         if is_stopping {
             let _ = client.answer.send(Err(Unavailable::Stopping.into()));
             return;
         }
 
         let ClientRequest { id, caller, request, reply_limit, answer } = client;
-        self.clients.insert(id, answer);
+        self.open_requests.insert(id, answer);
         self.handle(Input::Request { id, caller, request: Box::new(request), reply_limit });
     }
 
@@ -518,7 +519,7 @@ impl Driver {
     /// this also sends the gathered messages.
     fn handle(&mut self, input: Input) {
         if let Input::Cancel { id } = &input {
-            self.clients.remove(id);
+            self.open_requests.remove(id);
         }
         // The queues of a link that was backed up may have drained since the last input.
         if self.links.is_backed_up() {
@@ -526,7 +527,7 @@ impl Driver {
             self.report_links();
         }
 
-        self.step(input);
+        self.pass_to_node(input);
         self.report_links();
 
         let gathering_since = *self.gathering_since.get_or_insert(self.handled_at);
@@ -536,7 +537,7 @@ impl Driver {
     }
 
     /// Passes one input to the node and delivers the outputs, without looking at the links.
-    fn step(&mut self, input: Input) {
+    fn pass_to_node(&mut self, input: Input) {
         let now = self.clock.now();
         self.handled_at = now.mono;
         self.node.handle(now, input, &mut self.disk);
@@ -545,7 +546,7 @@ impl Driver {
         // Other tasks check rights against the users in the status. If the node can no longer vouch for those users,
         // the tasks must learn that at once. Renewed trust waits for `publish`, which first puts the new users there.
         if self.node.users_current_until().is_none() {
-            self.current_until.set(None);
+            self.users_current_until.set(None);
         }
     }
 
@@ -559,13 +560,13 @@ impl Driver {
                 }
                 Output::Reply { id, result } => replies.push((id, result)),
                 Output::Sync { upto } => {
-                    self.syncing = Some(self.handled_at);
+                    self.sync_requested_at = Some(self.handled_at);
                     self.workers.sync(upto);
                 }
                 Output::Job { id, job } => self.workers.job(id, *job),
                 Output::Prefetch { id, read } => self.readers.read(id, read),
                 Output::Event(event) => {
-                    self.status_stale |= changes_status(&event.kind);
+                    self.is_status_stale |= changes_status(&event.kind);
                     if event.kind == EventKind::LargeTransaction {
                         self.limits.note_near(NearLimit::Transaction);
                     }
@@ -579,7 +580,7 @@ impl Driver {
             self.publish();
         }
         for (id, result) in replies {
-            if let Some(client) = self.clients.remove(&id) {
+            if let Some(client) = self.open_requests.remove(&id) {
                 // A client that no longer waits needs no answer.
                 let _ = client.send(result);
             }
@@ -588,12 +589,13 @@ impl Driver {
 
     /// Publishes the status if it has changed.
     fn publish(&mut self) {
-        self.status_stale |= self.status.latest().differs_from(&self.node);
-        if std::mem::take(&mut self.status_stale) {
+        self.is_status_stale |= self.status.latest().has_unannounced_change(&self.node);
+        if self.is_status_stale {
+            self.is_status_stale = false;
             let now = self.clock.mono();
             self.status.replace(PublishedState::of(&self.node, &self.links, now));
         }
-        self.current_until.set(self.node.users_current_until());
+        self.users_current_until.set(self.node.users_current_until());
     }
 
     /// Moves a stop on to its next phase, if that is due. Returns the reason if the driver must end now.
@@ -619,15 +621,15 @@ impl Driver {
 
         // Only a node that is stopping has a deadline.
         let stop_at = self.phase.deadline()?;
-        if matches!(self.phase, Phase::Draining(_)) && self.clients.is_empty() {
-            self.phase = Phase::Recording(stop_at);
+        if matches!(self.phase, Phase::Draining(_)) && self.open_requests.is_empty() {
+            self.phase = Phase::SyncingStop(stop_at);
             self.node.prepare_stop(self.clock.now(), &mut self.disk);
             self.deliver();
         }
 
-        let is_recorded =
-            matches!(self.phase, Phase::Recording(_)) && self.node.has_recorded_stop();
-        if is_recorded || stop_at <= Instant::now() { Some(Ending::Stopped) } else { None }
+        let is_stop_durable =
+            matches!(self.phase, Phase::SyncingStop(_)) && self.node.has_recorded_stop();
+        if is_stop_durable || stop_at <= Instant::now() { Some(Ending::Stopped) } else { None }
     }
 }
 

@@ -45,6 +45,9 @@ pub(crate) use windows::{Admitted, Windows};
 /// For how long `kv status` warns about a limit after a request has come near it.
 const NEAR_LIMIT_AGE: Duration = Duration::from_secs(3_600);
 
+/// The fewest streams that RFC 9113 recommends for a connection.
+const STREAMS_MIN: u64 = 100;
+
 /// The limits of a process, and what is in use of them.
 #[derive(Debug)]
 pub(crate) struct Limits {
@@ -127,7 +130,7 @@ impl Limits {
     }
 
     /// Takes a slot for a request; `None` if its client has no more.
-    pub(crate) fn slot(&self, claim: &Claim) -> Option<Permit> {
+    pub(crate) fn try_take_slot(&self, claim: &Claim) -> Option<Permit> {
         let slots = match claim.class {
             Class::Data | Class::Lasting => &self.slots.data,
             Class::Control => &self.slots.control,
@@ -142,7 +145,7 @@ impl Limits {
     }
 
     /// Takes the right to keep a stream open for any time; `None` if its client has no more.
-    pub(crate) fn lasting_stream(&self, client: &Client) -> Option<Permit> {
+    pub(crate) fn try_take_lasting_stream(&self, client: &Client) -> Option<Permit> {
         self.lasting.try_take_one(client)
     }
 
@@ -152,7 +155,7 @@ impl Limits {
     }
 
     /// The limits that clients are about to reach, for the warnings of `kv status`.
-    pub(crate) fn near(&self) -> Vec<NearLimit> {
+    pub(crate) fn near_limits(&self) -> Vec<NearLimit> {
         // A client may hold as much as is still free. The warning comes once `largest_share` exceeds 2/5 of `free`.
         let is_near = |pool: &Pool| {
             let (largest_share, free) = pool.largest_share_and_rest();
@@ -173,9 +176,9 @@ impl Limits {
     }
 
     /// The most open calls on a connection with HTTP/2. A client queues further ones, so a burst on one connection
-    /// never runs out of slots. RFC 9113 recommends no fewer than 100.
-    pub(crate) fn streams(&self) -> u64 {
-        (self.connections / 4).max(100)
+    /// never runs out of slots.
+    pub(crate) fn streams_max(&self) -> u64 {
+        (self.connections / 4).max(STREAMS_MIN)
     }
 
     /// Whether over a quarter of the memory for bodies and answers is in use. One client may have half of that memory,

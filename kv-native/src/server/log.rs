@@ -43,7 +43,7 @@ pub(crate) fn init(filter: &str, format: LogFormat) -> Result<(), String> {
     let queue = LogQueue::start(std::io::stderr())
         .map_err(|error| format!("cannot set up logging: {error}"))?;
     let queue = QUEUE.get_or_init(|| queue);
-    let log = tracing_subscriber::fmt()
+    let subscriber = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(move || queue)
         .with_target(false);
@@ -58,11 +58,11 @@ pub(crate) fn init(filter: &str, format: LogFormat) -> Result<(), String> {
     });
 
     let installed = match format {
-        LogFormat::Text => log
+        LogFormat::Text => subscriber
             .with_ansi(std::io::stderr().is_terminal())
             .fmt_fields(fields.delimited(" "))
             .try_init(),
-        LogFormat::Json => log.json().flatten_event(true).try_init(),
+        LogFormat::Json => subscriber.json().flatten_event(true).try_init(),
     };
     installed.map_err(|error| format!("cannot set up logging: {error}"))
 }
@@ -110,7 +110,7 @@ pub(crate) struct AuditLog {
 #[derive(Debug)]
 struct Refusals {
     /// When the last log line about the address was written.
-    logged: Instant,
+    logged_at: Instant,
     /// The number of refusals since then.
     count: u64,
 }
@@ -145,20 +145,20 @@ impl AuditLog {
         let mut addresses = lock(&self.addresses);
         if let Some(refusals) = addresses.get_mut(&from) {
             refusals.count += 1;
-            if now.duration_since(refusals.logged) < LOG_INTERVAL {
+            if now.duration_since(refusals.logged_at) < LOG_INTERVAL {
                 return None;
             }
         } else if ADDRESSES_MAX <= addresses.len() {
             // Make room by forgetting the addresses that were last logged over an interval ago. If that frees nothing,
             // this refusal is not logged.
-            addresses.retain(|_, refusals| now.duration_since(refusals.logged) < LOG_INTERVAL);
+            addresses.retain(|_, refusals| now.duration_since(refusals.logged_at) < LOG_INTERVAL);
             if ADDRESSES_MAX <= addresses.len() {
                 return None;
             }
         }
 
         // A line is due. It reports 1 for a new address, and otherwise the count that includes this refusal.
-        let before = addresses.insert(from, Refusals { logged: now, count: 0 });
+        let before = addresses.insert(from, Refusals { logged_at: now, count: 0 });
         Some(before.map_or(1, |refusals| refusals.count))
     }
 }

@@ -125,7 +125,7 @@ pub(crate) struct NotableRequest {
 
 impl Meter {
     /// Counts a request that has ended.
-    pub(crate) fn request(
+    pub(crate) fn count_request(
         &self,
         keyspace: Keyspace,
         operation: OperationLabel,
@@ -163,8 +163,8 @@ impl Meter {
         }
     }
 
-    /// Counts a sync of the log.
-    pub(crate) fn sync(&self, duration_us: u64) {
+    /// Counts a sync of the log that has ended.
+    pub(crate) fn count_sync(&self, duration_us: u64) {
         lock(&self.state).totals.syncs.add(duration_us);
     }
 

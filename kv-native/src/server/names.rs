@@ -20,20 +20,20 @@ use super::mutex::lock;
 const REFRESH_WAIT: Duration = Duration::from_millis(100);
 
 /// A lookup that takes longer than this is logged, unless the one before was slow too.
-const SLOW: Duration = Duration::from_secs(2);
+const SLOW_LOOKUP: Duration = Duration::from_secs(2);
 
 /// If more names than this are remembered, all are forgotten. Clients can make a node look up any number of names.
 const NAMES_MAX: usize = 1_024;
 
-static NAMES: Mutex<BTreeMap<String, Name>> = Mutex::new(BTreeMap::new());
+static NAMES: Mutex<BTreeMap<String, KnownName>> = Mutex::new(BTreeMap::new());
 
 type Answer = Result<Vec<SocketAddr>, String>;
 
 /// What is known about one host name.
 #[derive(Default)]
-struct Name {
+struct KnownName {
     /// The result of the last lookup, if it has succeeded.
-    last: Option<Vec<SocketAddr>>,
+    last_answer: Option<Vec<SocketAddr>>,
     was_slow: bool,
     /// The lookup in progress, which all callers share.
     running: Option<Shared<BoxFuture<'static, Answer>>>,
@@ -66,13 +66,13 @@ async fn with_last_answer(
         }
 
         let name = names.entry(address.into()).or_default();
-        let begin = || {
-            let running = remember(address.into(), lookup).boxed().shared();
+        let begin_lookup = || {
+            let running = run_and_remember(address.into(), lookup).boxed().shared();
             // A task of its own finishes the lookup even if all callers stop waiting.
             tokio::spawn(running.clone());
             running
         };
-        (name.last.clone(), name.running.get_or_insert_with(begin).clone())
+        (name.last_answer.clone(), name.running.get_or_insert_with(begin_lookup).clone())
     };
 
     match last {
@@ -82,7 +82,7 @@ async fn with_last_answer(
 }
 
 /// Runs a lookup, and stores its answer for later callers.
-async fn remember(
+async fn run_and_remember(
     address: String,
     lookup: impl Future<Output = Answer> + Send + 'static,
 ) -> Answer {
@@ -92,9 +92,9 @@ async fn remember(
         .await
         .unwrap_or_else(|error| Err(format!("the lookup of {address} has failed: {error}")));
     let took = began.elapsed();
-    let is_slow = SLOW < took;
+    let is_slow = SLOW_LOOKUP < took;
 
-    let name = Name { last: answer.clone().ok(), was_slow: is_slow, running: None };
+    let name = KnownName { last_answer: answer.clone().ok(), was_slow: is_slow, running: None };
     let before = lock(&NAMES).insert(address.clone(), name);
     let was_slow = before.is_some_and(|before| before.was_slow);
     if is_slow && !was_slow {

@@ -209,17 +209,17 @@ impl Record {
 
     /// The JSON line of this record, without the topology and the report if the previous record has the same.
     fn line_after(&self, previous: Option<&Self>) -> Vec<u8> {
-        let mut short = self.clone();
+        let mut abridged = self.clone();
         if let Some(previous) = previous {
             if previous.topology == self.topology {
-                short.topology = None;
+                abridged.topology = None;
             }
             if previous.report == self.report {
-                short.report = None;
+                abridged.report = None;
             }
         }
 
-        let mut line = serde_json::to_vec(&short).expect("a record has a JSON form");
+        let mut line = serde_json::to_vec(&abridged).expect("a record has a JSON form");
         line.push(b'\n');
         line
     }

@@ -124,7 +124,7 @@ impl Security {
 
     /// Completes when the secret behind a peer's key is removed from the file, so that its link can be closed. Without
     /// a key, this never completes.
-    pub(crate) async fn retired(&self, key: Option<&Key>) {
+    pub(crate) async fn until_retired(&self, key: Option<&Key>) {
         if let (Some(key_ring), Some(key)) = (&self.key_ring, key)
             && key_ring.clone().wait_for(|keys| !keys.accepts(key)).await.is_ok()
         {
@@ -154,7 +154,7 @@ struct Loaded<T> {
     bytes: Vec<u8>,
     value: Arc<T>,
     /// The log message if the files have changed.
-    change: String,
+    reload_message: String,
     /// A problem that does not prevent the use of the files.
     warning: Option<String>,
 }
@@ -165,15 +165,15 @@ fn load_and_watch<T: Send + Sync + 'static>(
     read: impl Fn() -> Result<Loaded<T>, String> + Send + 'static,
 ) -> Result<watch::Receiver<Arc<T>>, String> {
     let Loaded { bytes, value, warning, .. } = read()?;
-    let (changed, current) = watch::channel(value);
-    tokio::spawn(keep_reloading(read, changed, bytes, warning));
+    let (publisher, current) = watch::channel(value);
+    tokio::spawn(keep_reloading(read, publisher, bytes, warning));
     Ok(current)
 }
 
 /// Publishes each change of some files, until nobody listens. `bytes` and `warning` come from their first reading.
 async fn keep_reloading<T>(
     read: impl Fn() -> Result<Loaded<T>, String>,
-    changed: watch::Sender<Arc<T>>,
+    publisher: watch::Sender<Arc<T>>,
     mut bytes: Vec<u8>,
     warning: Option<String>,
 ) {
@@ -189,21 +189,21 @@ async fn keep_reloading<T>(
     };
     warn_once(warning);
 
-    let mut failed_before = false;
-    while !changed.is_closed() {
+    let mut has_failed_once = false;
+    while !publisher.is_closed() {
         tokio::time::sleep(CHECK_INTERVAL).await;
         match read() {
             Ok(loaded) => {
-                failed_before = false;
+                has_failed_once = false;
                 if loaded.bytes != bytes {
-                    info!("{}", loaded.change);
+                    info!("{}", loaded.reload_message);
                     bytes = loaded.bytes;
-                    changed.send_replace(loaded.value);
+                    publisher.send_replace(loaded.value);
                 }
                 warn_once(loaded.warning);
             }
             // One failure is normal, because a certificate and its key are replaced one after the other.
-            Err(_) if !failed_before => failed_before = true,
+            Err(_) if !has_failed_once => has_failed_once = true,
             Err(error) => warn_once(Some(format!("{error}; the previous content stays in use"))),
         }
     }
@@ -243,7 +243,7 @@ mod tests {
             read => Ok(Loaded {
                 bytes: vec![read],
                 value: Arc::new(read),
-                change: String::new(),
+                reload_message: String::new(),
                 warning: None,
             }),
         };

@@ -60,6 +60,9 @@ const READ_BYTES: usize = 16 << 10;
 /// an urgent frame cannot overtake them, and they no longer count as waiting.
 const WRITE_BYTES: usize = 32 << 10;
 
+/// The most bytes of messages that may wait for the node, however large the memory budget is.
+const ROOM_BYTES_MAX: u64 = 256 << 20;
+
 /// How long the reason for closing a connection may take to leave.
 const CLOSE_WAIT: Duration = Duration::from_secs(10);
 
@@ -121,7 +124,7 @@ impl Trust {
 }
 
 /// A frame received from a socket, whichever WebSocket library runs it.
-enum Frame {
+enum ReceivedFrame {
     Binary(Bytes),
     /// A ping, which only shows that the peer is alive.
     Ping,
@@ -157,8 +160,8 @@ impl Transport {
         security: Arc<Security>,
         relay: Option<SocketAddr>,
     ) -> Self {
-        let room_bytes =
-            u32::try_from(handle.limits().budget.incoming().min(256 << 20)).unwrap_or(u32::MAX);
+        let room_bytes = u32::try_from(handle.limits().budget.incoming().min(ROOM_BYTES_MAX))
+            .unwrap_or(u32::MAX);
         Self {
             greeter: Arc::new(Greeter::new(handle.clone(), process)),
             handle,
@@ -201,8 +204,8 @@ impl Transport {
         greeting: &Greeting,
         trust: Trust,
         dialled: Option<&str>,
-        sink: &mut (impl Sink<Out, Error = String> + Unpin),
-    ) -> Option<Running> {
+        sink: &mut (impl Sink<SentFrame, Error = String> + Unpin),
+    ) -> Option<KeptLink> {
         let peer = &greeting.hello;
 
         // A peer with a member's address but another data folder claims that member's place. To check the claim, the
@@ -240,18 +243,18 @@ impl Transport {
         match decision.await {
             Ok(Verdict::Kept) => {
                 self.counters.links.fetch_add(1, Ordering::Relaxed);
-                let lanes =
-                    Lanes { queues: Splitter::of([urgent_out, bulk_out, large_out]), signs };
-                Some(Running { id, peer: peer.clone(), trust, lanes, closed })
+                let outgoing =
+                    SendQueues { queues: Splitter::of([urgent_out, bulk_out, large_out]), signs };
+                Some(KeptLink { id, peer: peer.clone(), trust, outgoing, closed })
             }
             Ok(Verdict::Refused(reason)) => {
                 let error = ConnectionError::Protocol(reason.text().into());
-                self.report(&peer.address, &trust, &error);
+                self.report_end(&peer.address, &trust, &error);
                 if reason == CloseReason::NameTaken {
                     self.handle.control(Control::Namesake(Box::new(peer.clone())));
                 }
                 // If the peer has closed the connection meanwhile, it needs no reason.
-                let _ = sink.send(Out::Close(reason)).await;
+                let _ = sink.send(SentFrame::Close(reason)).await;
                 None
             }
             // Another connection is the link to this peer, or the driver has ended.
@@ -262,19 +265,19 @@ impl Transport {
     /// Runs a link until either side ends it. The socket sets `has_read` whenever bytes arrive.
     async fn run(
         &self,
-        running: Running,
-        mut sink: impl Sink<Out, Error = String> + Unpin,
-        stream: impl Stream<Item = Result<Frame, ConnectionError>> + Unpin,
+        link: KeptLink,
+        mut sink: impl Sink<SentFrame, Error = String> + Unpin,
+        stream: impl Stream<Item = Result<ReceivedFrame, ConnectionError>> + Unpin,
         has_read: &AtomicBool,
     ) {
-        let Running { id, peer, trust, lanes, mut closed } = running;
+        let KeptLink { id, peer, trust, outgoing, mut closed } = link;
         if let Some(key) = trust.key() {
             let authenticated = AuthenticatedPeer { name: peer.name.clone(), key: key.clone() };
             lock(&self.authenticated).insert(id, authenticated);
         }
 
         // `signs` are flags and counters about the traffic, which the reader, the writer and the driver share.
-        let signs = Arc::clone(&lanes.signs);
+        let signs = Arc::clone(&outgoing.signs);
         let stream = stream.inspect(|frame| note_signs_of_life(&signs, frame));
         // Reading the hello has set this flag. But the hello is no sign of life of the link, because the peer sent it
         // before deciding whether to keep the connection.
@@ -284,12 +287,12 @@ impl Transport {
         let error = tokio::select! {
             error = self.read(id, &peer, &signs, stream) => error,
             error = until_silent(&signs, has_read) => error,
-            error = write(lanes, &mut sink) => error,
+            error = write(outgoing, &mut sink) => error,
             unused = &mut closed => {
                 is_unused = unused.is_ok();
                 ConnectionError::Lost("this node closed the link".into())
             }
-            () = self.security.retired(trust.key()) => ConnectionError::SecretRetired,
+            () = self.security.until_retired(trust.key()) => ConnectionError::SecretRetired,
         };
         lock(&self.authenticated).remove(&id);
 
@@ -299,13 +302,13 @@ impl Transport {
         let is_closed_here_as_unused = is_unused || closed.try_recv().is_ok();
         if is_closed_here_as_unused {
             // If the reason does not arrive, the peer takes the link down and dials again.
-            let _ = timeout(CLOSE_WAIT, sink.send(Out::Close(CloseReason::Unused))).await;
+            let _ = timeout(CLOSE_WAIT, sink.send(SentFrame::Close(CloseReason::Unused))).await;
         } else if error == ConnectionError::Refused(CloseReason::Unused) {
             // The peer has closed the connection as unused.
             self.handle.control(Control::Unused(id));
         } else {
             self.handle.control(Control::Disconnected(id));
-            self.report(&peer.name, &trust, &error);
+            self.report_end(&peer.name, &trust, &error);
         }
     }
 
@@ -315,7 +318,7 @@ impl Transport {
         connection: ConnectionId,
         peer: &Hello,
         signs: &Signs,
-        mut stream: impl Stream<Item = Result<Frame, ConnectionError>> + Unpin,
+        mut stream: impl Stream<Item = Result<ReceivedFrame, ConnectionError>> + Unpin,
     ) -> ConnectionError {
         let mut joiner = Joiner::default();
         loop {
@@ -327,7 +330,7 @@ impl Transport {
                 Err(error) => return error,
             };
             // Inquiries are questions between servers, which bypass the core.
-            let was_inquiry = self.handle.inquiries().take(peer, &frame);
+            let was_inquiry = self.handle.inquiries().handle_if_inquiry(peer, &frame);
             if was_inquiry {
                 continue;
             }
@@ -367,7 +370,7 @@ impl Transport {
 
     /// Counts and logs why a connection ended. If the peer has refused this node, and there is a reason to trust the
     /// peer, the driver is told, which may stop the node.
-    fn report(&self, who: &str, trust: &Trust, error: &ConnectionError) {
+    fn report_end(&self, who: &str, trust: &Trust, error: &ConnectionError) {
         match error {
             ConnectionError::Lost(_) | ConnectionError::Myself => {
                 debug!(who, "connection ended: {error}")
@@ -397,24 +400,24 @@ impl Transport {
 }
 
 /// A connection that has become a link.
-struct Running {
+struct KeptLink {
     id: ConnectionId,
     peer: Hello,
     trust: Trust,
-    lanes: Lanes,
+    outgoing: SendQueues,
     /// Completes when the driver ends the link: with a value if the link was unused.
     closed: oneshot::Receiver<()>,
 }
 
 /// The frames waiting to be sent on a link.
-struct Lanes {
+struct SendQueues {
     /// The queues for urgent, bulk and large frames, in this order.
     queues: [Splitter; 3],
     signs: Arc<Signs>,
 }
 
-/// A frame to send.
-enum Out {
+/// A frame to send on a socket.
+enum SentFrame {
     Binary(Bytes),
     /// A ping with its number.
     Ping(u64),
@@ -422,15 +425,15 @@ enum Out {
 }
 
 /// Records what a received frame shows about the link, for `until_silent` and for the driver.
-fn note_signs_of_life(signs: &Signs, frame: &Result<Frame, ConnectionError>) {
+fn note_signs_of_life(signs: &Signs, frame: &Result<ReceivedFrame, ConnectionError>) {
     signs.has_frame.store(true, Ordering::Relaxed);
     match frame {
-        Ok(Frame::Pong(number)) => {
+        Ok(ReceivedFrame::Pong(number)) => {
             signs.answered.fetch_max(*number, Ordering::Relaxed);
         }
-        Ok(Frame::Binary(_)) => signs.has_received.store(true, Ordering::Relaxed),
+        Ok(ReceivedFrame::Binary(_)) => signs.has_received.store(true, Ordering::Relaxed),
         // The socket answers a ping by itself, so receiving one also counts as sending.
-        Ok(Frame::Ping) => signs.has_sent.store(true, Ordering::Relaxed),
+        Ok(ReceivedFrame::Ping) => signs.has_sent.store(true, Ordering::Relaxed),
         _ => {}
     }
 }
@@ -462,22 +465,23 @@ async fn until_silent(signs: &Signs, has_read: &AtomicBool) -> ConnectionError {
 
 /// Sends waiting frames, urgent ones first, and flushes when none are left.
 async fn write(
-    mut lanes: Lanes,
-    mut sink: impl Sink<Out, Error = String> + Unpin,
+    mut outgoing: SendQueues,
+    mut sink: impl Sink<SentFrame, Error = String> + Unpin,
 ) -> ConnectionError {
-    let ping = || Some(Out::Ping(lanes.signs.pings.fetch_add(1, Ordering::Relaxed) + 1));
-    let [urgent, ordered, large] = &mut lanes.queues;
-    let mut unflushed = false;
+    let next_ping =
+        || Some(SentFrame::Ping(outgoing.signs.pings.fetch_add(1, Ordering::Relaxed) + 1));
+    let [urgent, bulk, large] = &mut outgoing.queues;
+    let mut has_unflushed = false;
 
     loop {
         let next = tokio::select! {
             biased;
-            frame = urgent.next() => frame.map(Out::Binary),
-            () = lanes.signs.ping_wanted.notified() => ping(),
-            frame = next_bulk(ordered, large) => frame.map(Out::Binary),
+            frame = urgent.next() => frame.map(SentFrame::Binary),
+            () = outgoing.signs.ping_wanted.notified() => next_ping(),
+            frame = next_non_urgent(bulk, large) => frame.map(SentFrame::Binary),
             // This branch is always ready but comes last, so it runs only when all queues are empty.
-            () = std::future::ready(()), if unflushed => {
-                unflushed = false;
+            () = std::future::ready(()), if has_unflushed => {
+                has_unflushed = false;
                 match sink.flush().await {
                     Ok(()) => continue,
                     Err(error) => return ConnectionError::Lost(error),
@@ -491,36 +495,36 @@ async fn write(
         if let Err(error) = sink.feed(out).await {
             return ConnectionError::Lost(error);
         }
-        lanes.signs.has_sent.store(true, Ordering::Relaxed);
-        unflushed = true;
+        outgoing.signs.has_sent.store(true, Ordering::Relaxed);
+        has_unflushed = true;
     }
 }
 
 /// The next frame that is not urgent. The two queues take turns at random.
-async fn next_bulk(ordered: &mut Splitter, large: &mut Splitter) -> Option<Bytes> {
+async fn next_non_urgent(bulk: &mut Splitter, large: &mut Splitter) -> Option<Bytes> {
     tokio::select! {
-        frame = ordered.next() => frame,
+        frame = bulk.next() => frame,
         frame = large.next() => frame,
     }
 }
 
 /// The next binary frame. Pings and pongs only show that the peer is alive.
 async fn next_binary(
-    stream: &mut (impl Stream<Item = Result<Frame, ConnectionError>> + Unpin),
+    stream: &mut (impl Stream<Item = Result<ReceivedFrame, ConnectionError>> + Unpin),
 ) -> Result<Bytes, ConnectionError> {
     loop {
         match stream.next().await {
-            Some(Ok(Frame::Binary(bytes))) => return Ok(bytes),
-            Some(Ok(Frame::Ping | Frame::Pong(_))) => {}
-            Some(Ok(Frame::Text)) => {
+            Some(Ok(ReceivedFrame::Binary(bytes))) => return Ok(bytes),
+            Some(Ok(ReceivedFrame::Ping | ReceivedFrame::Pong(_))) => {}
+            Some(Ok(ReceivedFrame::Text)) => {
                 return Err(ConnectionError::Protocol(
                     "it sent a text frame; is it a kv node?".into(),
                 ));
             }
-            Some(Ok(Frame::Close(Some(reason)))) => {
+            Some(Ok(ReceivedFrame::Close(Some(reason)))) => {
                 return Err(ConnectionError::Refused(reason));
             }
-            Some(Ok(Frame::Close(None))) | None => {
+            Some(Ok(ReceivedFrame::Close(None))) | None => {
                 return Err(ConnectionError::Lost("the peer closed the connection".into()));
             }
             Some(Err(error)) => return Err(error),
@@ -529,8 +533,8 @@ async fn next_binary(
 }
 
 /// The frame for a pong with this payload. Its number is 0 if it answers no ping of this node.
-fn pong(payload: &[u8]) -> Frame {
-    Frame::Pong(payload.try_into().map_or(0, u64::from_be_bytes))
+fn pong(payload: &[u8]) -> ReceivedFrame {
+    ReceivedFrame::Pong(payload.try_into().map_or(0, u64::from_be_bytes))
 }
 
 /// Tells apart lost connections and violations of the protocol.

@@ -1,13 +1,18 @@
 //! Keeps refusals and log lines short, however long the input is that they repeat.
 
-/// Shortens a name or a path from a request. Any valid host name fits.
+/// Any valid host name fits.
+const INPUT_BYTES_MAX: usize = 256;
+
+const MESSAGE_BYTES_MAX: usize = 2 << 10;
+
+/// Shortens a name or a path from a request.
 pub(crate) fn input(text: &str) -> String {
-    shortened(text.into(), 256)
+    shortened(text.into(), INPUT_BYTES_MAX)
 }
 
 /// Shortens a whole message, which may contain input.
 pub(crate) fn message(text: String) -> String {
-    shortened(text, 2 << 10)
+    shortened(text, MESSAGE_BYTES_MAX)
 }
 
 /// Leaves out the middle, because a message begins with what happened and ends with what to do.

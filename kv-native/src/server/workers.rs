@@ -64,10 +64,10 @@ impl Workers {
 }
 
 /// Reads blocks on the runtime's pool for blocking work. If all threads of the pool are busy, it starts another one.
-pub(crate) struct Readers(Arc<Read>);
+pub(crate) struct Readers(Arc<RunPrefetch>);
 
 /// Carries out a prefetch into a buffer, and reports the result.
-type Read = dyn Fn(PrefetchId, Prefetch, Vec<u8>) + Send + Sync;
+type RunPrefetch = dyn Fn(PrefetchId, Prefetch, Vec<u8>) + Send + Sync;
 
 impl Readers {
     /// Creates the readers. `report` is the same as for [`Workers::start`].
@@ -76,23 +76,23 @@ impl Readers {
         report: impl Fn(Input) -> bool + Send + Sync + 'static,
     ) -> Self {
         let disk = disk.for_prefetches();
-        Self(Arc::new(move |id, read, buffer| {
-            let (file, offset, length) = read.range();
+        Self(Arc::new(move |id, prefetch, buffer| {
+            let (file, offset, length) = prefetch.range();
             let bytes = disk.read_into(file, offset, length, buffer).ok().map(Bytes::from);
             report(Input::Prefetched { id, bytes });
         }))
     }
 
     /// Starts a read in the background.
-    pub(crate) fn read(&self, id: PrefetchId, read: Prefetch) {
+    pub(crate) fn read(&self, id: PrefetchId, prefetch: Prefetch) {
         // The buffer is allocated here, and not in the pool, because of how the allocator works. Memory that one thread
         // allocates and another frees is reused only after the first has made a hundred further allocations. So each
         // thread of the pool would keep a hundred buffers.
-        let (_file, _offset, length) = read.range();
+        let (_file, _offset, length) = prefetch.range();
         let buffer = Vec::with_capacity(length as usize);
 
         let run = Arc::clone(&self.0);
-        tokio::task::spawn_blocking(move || run(id, read, buffer));
+        tokio::task::spawn_blocking(move || run(id, prefetch, buffer));
     }
 }
 
@@ -112,7 +112,7 @@ fn start_sync_thread(
 ) -> io::Result<Sender<LogPosition>> {
     let (syncs, requests) = mpsc::channel();
     let mut log = disk.log_sync();
-    let mut check = disk.file_check();
+    let mut file_check = disk.file_check();
     thread::Builder::new().name("kv-sync".into()).spawn(move || {
         for requested in requests {
             let synced = catch_panic(|| log.sync(requested));
@@ -120,9 +120,10 @@ fn start_sync_thread(
             let upto = *synced.as_ref().unwrap_or(&requested);
             // If somebody has deleted or moved a file of the node, this waits until the file is back. The report
             // waits too, so the node acknowledges no write meanwhile.
-            check.await_files(upto.segment);
+            file_check.await_files(upto.segment);
 
-            if !report(Input::Synced { upto, result: synced.map(drop) }) {
+            let node_runs = report(Input::Synced { upto, result: synced.map(drop) });
+            if !node_runs {
                 break;
             }
             // This may wait for the file system, so it comes after the report.
@@ -144,7 +145,8 @@ fn start_job_thread(
             let result = catch_panic(|| job.run(&mut disk));
             // The memtable of a flush is large. It is freed here, so that the node does not have to.
             drop(job);
-            if !report(Input::JobDone { id, result }) {
+            let node_runs = report(Input::JobDone { id, result });
+            if !node_runs {
                 break;
             }
         }

@@ -24,43 +24,48 @@ use crate::server::auth::new_key;
 /// What a stale backup reports as missing if its first page has no credentials.
 const NO_CREDENTIALS: &str = "passwords and tokens are left out, because the node could not confirm its users; after kv node --restore, begin with kv auth reset";
 
+/// The result of reading one page, and a description of what a stale backup had to leave out of it.
+type PageAndMissing = (Progress, Option<String>);
+
 impl Service {
     /// Reads the page at a position, or the first one.
     ///
-    /// With `stale`, no quorum is needed, and parts that cannot be reached are left out. The second result then
-    /// describes these missing parts.
+    /// With `stale`, no quorum is needed, and parts that cannot be reached are left out.
     pub(crate) async fn backup(
         &self,
         position: Option<Position>,
         stale: bool,
-    ) -> Result<(Progress, Option<String>), Error> {
+    ) -> Result<PageAndMissing, Error> {
         self.check_administrator()?;
         let Some(mut position) = position else { return self.first_page(stale).await };
 
-        let shards = self.strong().shards()?.len() as u32;
+        let shard_count = self.strong().shards()?.len() as u32;
 
         // The loop repeats only if the pinned state of a shard is lost. That shard then starts over.
         loop {
             let error = match self.handle.request(position.request(stale)).await {
                 Ok(reply) => {
                     let progress = position
-                        .advance(reply, shards)
+                        .advance(reply, shard_count)
                         .ok_or_else(|| Error::unexpected(&position))?;
                     let is_pinned = matches!(progress.next, Some(Position::Pinned { .. }));
                     // A shard that could be pinned has a reachable replica, so none of it is missing.
-                    let missing_parts =
-                        self.missing_parts_at(&position, stale && !is_pinned).await?;
+                    let missing_parts = if stale && !is_pinned {
+                        self.missing_parts_at(&position).await?
+                    } else {
+                        None
+                    };
                     return Ok((progress, missing_parts));
                 }
                 Err(error) => error,
             };
 
             // A stale backup skips a shard of `strong` that has no reachable replica.
-            let missing_parts = self.missing_parts_at(&position, stale).await?;
+            let missing_parts = if stale { self.missing_parts_at(&position).await? } else { None };
             if let Position::Begin(Part::Strong(shard)) = position
                 && missing_parts.is_some()
             {
-                return Ok((Progress::without(shard, shards), missing_parts));
+                return Ok((Progress::without(shard, shard_count), missing_parts));
             }
 
             // If the shard's pinned state is lost, go back to its beginning. Any other error ends the call.
@@ -84,7 +89,7 @@ impl Service {
     ///
     /// The node must first confirm that its users are up to date. If it cannot, its copy may have revoked passwords and
     /// keys, which a restore would make valid again. So a stale backup then gets no passwords, and new keys.
-    async fn first_page(&self, stale: bool) -> Result<(Progress, Option<String>), Error> {
+    async fn first_page(&self, stale: bool) -> Result<PageAndMissing, Error> {
         let is_confirmed = match self.users().confirm_administrator().await {
             Ok(()) => true,
             Err(RequestError::Unavailable(_)) if stale => false,
@@ -108,37 +113,35 @@ impl Service {
     }
 
     /// Describes what a stale backup must leave out of the part that begins here, because no replica can be reached.
-    /// `None` if nothing is missing, if the backup is not stale, or if the position is in the middle of a part.
-    async fn missing_parts_at(
-        &self,
-        position: &Position,
-        stale: bool,
-    ) -> Result<Option<String>, Error> {
-        if !stale {
-            return Ok(None);
-        }
+    /// `None` if nothing is missing, or if the position is in the middle of a part.
+    async fn missing_parts_at(&self, position: &Position) -> Result<Option<String>, Error> {
         let Position::Begin(part) = position else { return Ok(None) };
 
         let view = self.view().await?;
         let reachable = view.reachable();
         let layout = view.layout.ok_or(Unavailable::NotMember)?;
-        let is_lost = |nodes: Vec<NodeId>| {
+        let is_unreachable = |nodes: Vec<NodeId>| {
             !nodes.is_empty() && !nodes.iter().any(|node| reachable.contains(node))
         };
 
         Ok(match *part {
-            Part::Strong(shard) if is_lost(layout.holders(shard).collect()) => {
+            Part::Strong(shard) if is_unreachable(layout.holders(shard).collect()) => {
                 Some(format!("shard {} of strong", shard.0))
             }
-            Part::Causal(partition) if is_lost(layout.causal.replicas(partition).collect()) => {
+            Part::Causal(partition)
+                if is_unreachable(layout.causal.replicas(partition).collect()) =>
+            {
                 Some(format!("shard {} of causal", layout.causal.shard_at(partition)))
             }
             Part::Strong(_) | Part::Causal(_) => None,
             Part::Eventual => {
-                let all = layout.ring.partitions();
-                let readers = (0..all).map(|partition| layout.readers(PartitionId(partition)));
-                let lost = readers.map(is_lost).filter(|is_lost| *is_lost).count();
-                (lost > 0).then(|| format!("{lost} of {all} partitions of eventual"))
+                let partitions = layout.ring.partitions();
+                let readers =
+                    (0..partitions).map(|partition| layout.readers(PartitionId(partition)));
+                let unreachable =
+                    readers.map(is_unreachable).filter(|is_unreachable| *is_unreachable).count();
+                (unreachable > 0)
+                    .then(|| format!("{unreachable} of {partitions} partitions of eventual"))
             }
         })
     }

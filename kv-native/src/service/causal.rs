@@ -89,8 +89,11 @@ impl Causal<'_> {
         self.service.handle.await_users(Certainty::Recent).await?;
         self.service.handle.permissions().check(&Request::Causal { request, timeout: None })?;
 
-        let node = self.service.as_node();
-        let found = node.causal().access_waiting(key.clone(), Access::Get, context, wait).await?;
+        let with_all_rights = self.service.as_node();
+        let found = with_all_rights
+            .causal()
+            .access_waiting(key.clone(), Access::Get, context, wait)
+            .await?;
         if found.value().is_none() {
             return Ok(None);
         }
@@ -127,8 +130,8 @@ impl Causal<'_> {
     }
 }
 
-/// The text by which clients know a write: `generation.partition.replica:counter`. The partition is the first one of
-/// the actor's span.
+/// The text by which clients know a write: `generation.partition.replica:counter`. The write's *actor* is
+/// one replica of a shard in one generation of the shards. The text names that shard by its first partition.
 pub(crate) fn dot_text(CausalDot { actor, counter }: CausalDot) -> String {
     let Actor { generation, span, replica } = actor;
     format!("{}.{}.{replica}:{counter}", generation.0, span.start)

@@ -1,4 +1,4 @@
-//! The administration of a cluster: its settings, its members, and whether this node is ready.
+//! The administration of a cluster: its settings, its members, upgrades, and the recovery of shards.
 
 mod plan;
 
@@ -70,15 +70,15 @@ impl Cluster<'_> {
     /// Removes a member once it has handed over its data. With `force`, removes it at once, and loses what only it
     /// stores.
     pub(crate) async fn remove_member(self, name: &str, force: bool) -> Result<Progress, Error> {
-        // Check the rights before `find`, whose error would tell anybody who is a member.
+        // Check the rights before `member_named`, whose error would tell anybody who is a member.
         self.service.check_administrator()?;
-        let node = find(self.service.status().layout.as_ref(), name)?;
+        let node = member_named(self.service.status().layout.as_ref(), name)?;
         self.request(AdminRequest::RemoveMember { node, force }).await
     }
 
     /// The shards of `strong` that have lost their majority.
     pub(crate) async fn lost_shards(self) -> Result<Vec<LostShard>, Error> {
-        self.request_shards(AdminRequest::FindLostShards).await
+        self.request_lost_shards(AdminRequest::FindLostShards).await
     }
 
     /// Lets each listed shard that has lost its majority go on with one replica. Returns the recovered shards.
@@ -89,12 +89,13 @@ impl Cluster<'_> {
         self,
         shards: BTreeMap<ShardId, Option<NodeId>>,
     ) -> Result<Vec<LostShard>, Error> {
-        self.request_shards(AdminRequest::RecoverShards(shards)).await
+        self.request_lost_shards(AdminRequest::RecoverShards(shards)).await
     }
 
     /// Raises the cluster version to the newest one that the members support, and returns the version afterwards.
     pub(crate) async fn finalize_upgrade(self) -> Result<ClusterVersion, Error> {
         self.request(AdminRequest::FinalizeUpgrade).await?;
+        // The request succeeds only on a member, which has a layout. So the default is never used.
         Ok(self.service.status().layout.as_ref().map(|layout| layout.version).unwrap_or_default())
     }
 
@@ -111,7 +112,7 @@ impl Cluster<'_> {
 
     /// Waits until this node is in a cluster, but no longer than a call may take.
     pub(crate) async fn when_member(self) {
-        self.service.handle.when_member().await;
+        self.service.handle.await_membership().await;
     }
 
     /// Sends a change of the cluster to the node. Returns whether it is complete, or data is still being copied.
@@ -119,7 +120,7 @@ impl Cluster<'_> {
         Progress::of(self.service.handle.request(Request::Admin(request)).await?)
     }
 
-    async fn request_shards(self, request: AdminRequest) -> Result<Vec<LostShard>, Error> {
+    async fn request_lost_shards(self, request: AdminRequest) -> Result<Vec<LostShard>, Error> {
         match self.service.handle.request(Request::Admin(request)).await? {
             Reply::LostShards(shards) => Ok(shards),
             other => Err(Error::unexpected(&other)),
@@ -136,7 +137,7 @@ impl Cluster<'_> {
 }
 
 /// The member with this name.
-fn find(layout: Option<&Layout>, name: &str) -> Result<NodeId, Error> {
+fn member_named(layout: Option<&Layout>, name: &str) -> Result<NodeId, Error> {
     let mut members = layout.into_iter().flat_map(|layout| &layout.members);
     let found = members.find(|(_, member)| member.name == name);
     found.map(|(node, _)| *node).ok_or_else(|| Error::UnknownMember { name: name.to_owned() })

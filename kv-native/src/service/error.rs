@@ -1,5 +1,4 @@
-//! Why a call failed. Each *dialect*, one of the APIs that a node offers, maps these causes to its own errors, in one
-//! place.
+//! Why a call failed. Each API that a node offers maps these causes to its own errors, in one place.
 
 use std::fmt;
 
@@ -99,7 +98,7 @@ impl Error {
 
     /// Turns the error of a running watch into [`Self::WatchInterrupted`], if the watch might work on another node.
     /// Other errors stay as they are.
-    pub(super) fn interrupts_watch(self) -> Self {
+    pub(super) fn into_watch_interruption(self) -> Self {
         match self {
             Self::Request(cause)
                 if cause.is_retryable() || matches!(cause, RequestError::Unknown(_)) =>

@@ -41,12 +41,12 @@ impl Service {
 
     /// Logs whenever the node becomes open to others, and when that ends. Runs until the node stops.
     pub(crate) async fn log_exposure(&self) {
-        let mut changes = self.status_watch();
-        let mut proxies = self.shared.open_proxy_seen.subscribe();
+        let mut status_changes = self.status_watch();
+        let mut proxy_sightings = self.shared.open_proxy_seen.subscribe();
         let mut logged = None;
 
         loop {
-            changes.mark_unchanged();
+            status_changes.mark_unchanged();
             let current = self.exposure();
             match (logged, current) {
                 (None, Some(exposure)) => warn!(
@@ -60,8 +60,8 @@ impl Service {
             logged = current;
 
             tokio::select! {
-                change = changes.changed() => if change.is_err() { return },
-                _ = proxies.changed() => {}
+                change = status_changes.changed() => if change.is_err() { return },
+                _ = proxy_sightings.changed() => {}
                 // Nothing announces that a proxy has stopped, so look again after a while.
                 () = sleep(PROXY_SILENCE), if logged == Some(Exposure::ProxyClients) => {}
             }

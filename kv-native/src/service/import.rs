@@ -1,8 +1,8 @@
 //! Imports a list of writes into one of the three keyspaces. Each key succeeds or fails on its own.
 //!
 //! Many keys are written at once, so that they share syncs. One key may have several writes, which must be next to each
-//! other in the list. They are carried out in order, up to the first that fails. A *position* is the index of a write
-//! in the list, and tells the caller where a key has failed.
+//! other in the list. They are carried out in order, up to the first that fails. The caller learns the index of that
+//! write in the list.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -17,10 +17,10 @@ use kv_core::model::request::strong::{Action, Condition, WriteOperation};
 use kv_core::model::time::Micros;
 use kv_core::model::version::Context;
 
-use super::Error;
 use super::causal::Causal;
 use super::eventual::Eventual;
 use super::strong::Strong;
+use super::{DEFAULT_TIMEOUT, Error, NO_SESSION};
 use crate::server::mutex::lock;
 
 /// How many keys are written at once. Those that wait for the same sync share it.
@@ -37,14 +37,14 @@ pub(crate) struct ImportWrite {
     pub(crate) is_sibling: bool,
 }
 
-/// For each key that has failed, the position of its first write that was not confirmed, and why.
+/// For each key that has failed, the index of its first write that was not confirmed, and why.
 pub(crate) type Failures = BTreeMap<usize, Error>;
 
 impl Eventual<'_> {
     /// Carries out the writes. Those of one key must be next to each other in the list.
     pub(crate) async fn import(self, writes: &[ImportWrite]) -> Failures {
-        let write = |position: usize| {
-            let ImportWrite { key, value, ttl, is_sibling } = writes[position].clone();
+        let write_at = |index: usize| {
+            let ImportWrite { key, value, ttl, is_sibling } = writes[index].clone();
             // A write replaces the values that its basis has seen: none for an empty context, and all for `ReadFirst`.
             let basis =
                 if is_sibling { Basis::Context(Context::default()) } else { Basis::ReadFirst };
@@ -59,7 +59,7 @@ impl Eventual<'_> {
                 Ok(())
             }
         };
-        key_by_key(writes, (0..writes.len()).collect(), write).await
+        key_by_key(writes, (0..writes.len()).collect(), write_at).await
     }
 }
 
@@ -73,17 +73,17 @@ impl Causal<'_> {
     ) -> Failures {
         // Every write depends only on the context as it is now. The writes run concurrently, so they merge the contexts
         // of their replies into the caller's through a mutex.
-        let before = &context.clone();
-        let after = &Mutex::new(context);
+        let initial_context = &context.clone();
+        let merged_context = &Mutex::new(context);
 
-        let write = |position: usize| async move {
-            let ImportWrite { key, value, .. } = writes[position].clone();
+        let write_at = |index: usize| async move {
+            let ImportWrite { key, value, .. } = writes[index].clone();
             let access = value.map_or(Access::Delete, Access::Put);
-            let reply = self.access(key, access, before.clone(), None).await?;
-            lock(after).merge(&reply.context);
+            let reply = self.access(key, access, initial_context.clone(), DEFAULT_TIMEOUT).await?;
+            lock(merged_context).merge(&reply.context);
             Ok(())
         };
-        key_by_key(writes, (0..writes.len()).collect(), write).await
+        key_by_key(writes, (0..writes.len()).collect(), write_at).await
     }
 }
 
@@ -91,31 +91,30 @@ impl Strong<'_> {
     /// Carries out the writes. Those of each shard are one batch, if the shard accepts that.
     pub(crate) async fn import(self, writes: &[ImportWrite]) -> Failures {
         let status = self.service.status();
-        let mut shards = BTreeMap::<_, Vec<usize>>::new();
-        for (position, write) in writes.iter().enumerate() {
+        let mut indexes_by_shard = BTreeMap::<_, Vec<usize>>::new();
+        for (index, write) in writes.iter().enumerate() {
             let shard = status.layout.as_ref().and_then(|layout| layout.shard_of(&write.key));
-            shards.entry(shard).or_default().push(position);
+            indexes_by_shard.entry(shard).or_default().push(index);
         }
 
-        stream::iter(shards.into_values())
-            .map(|positions| self.import_shard(writes, positions))
+        stream::iter(indexes_by_shard.into_values())
+            .map(|indexes| self.import_shard(writes, indexes))
             .buffer_unordered(KEYS_AT_ONCE)
             .flat_map(stream::iter)
             .collect()
             .await
     }
 
-    /// Carries out the writes at these positions, which are all in one shard: as one batch, or else key by key.
-    async fn import_shard(self, writes: &[ImportWrite], positions: Vec<usize>) -> Failures {
-        let operation = |position: usize| {
-            let ImportWrite { key, value, ttl, .. } = writes[position].clone();
+    /// Carries out the writes at these indexes, which are all in one shard: as one batch, or else key by key.
+    async fn import_shard(self, writes: &[ImportWrite], indexes: Vec<usize>) -> Failures {
+        let operation = |index: usize| {
+            let ImportWrite { key, value, ttl, .. } = writes[index].clone();
             let action = value.map_or(Action::Delete, |value| Action::Put { value, ttl });
             WriteOperation { key, action, condition: Condition::Any }
         };
 
-        let batch = positions.iter().copied().map(operation).collect();
-        // The two `None`s mean no session, and the default timeout.
-        match self.write(batch, None, None).await {
+        let batch = indexes.iter().copied().map(operation).collect();
+        match self.write(batch, NO_SESSION, DEFAULT_TIMEOUT).await {
             Ok(_) => Failures::new(),
             // No single write is at fault, so every key fails for the same reason.
             Err(Error::Request(
@@ -123,43 +122,43 @@ impl Strong<'_> {
                 | RequestError::Unavailable(_)
                 | RequestError::Busy),
             )) => {
-                let by_key = positions.chunk_by(|one, next| writes[*one].key == writes[*next].key);
-                by_key.map(|key_positions| (key_positions[0], error.clone().into())).collect()
+                let by_key = indexes.chunk_by(|one, next| writes[*one].key == writes[*next].key);
+                by_key.map(|key_indexes| (key_indexes[0], error.clone().into())).collect()
             }
             // Nothing has changed. The batch is too large, or one write is at fault, which must not fail the others.
             Err(_) => {
-                let alone = |position| async move {
-                    self.write(vec![operation(position)], None, None).await.map(drop)
+                let write_alone = |index| async move {
+                    self.write(vec![operation(index)], NO_SESSION, DEFAULT_TIMEOUT).await.map(drop)
                 };
-                key_by_key(writes, positions, alone).await
+                key_by_key(writes, indexes, write_alone).await
             }
         }
     }
 }
 
-/// Carries out the writes at these positions: many keys at once, but those of one key in their order.
-async fn key_by_key<F: Future<Output = Result<(), Error>>>(
+/// Carries out the writes at these indexes: many keys at once, but those of one key in their order.
+async fn key_by_key<Writing: Future<Output = Result<(), Error>>>(
     writes: &[ImportWrite],
-    positions: Vec<usize>,
-    write: impl Fn(usize) -> F,
+    indexes: Vec<usize>,
+    write_at: impl Fn(usize) -> Writing,
 ) -> Failures {
-    let keys: Vec<Vec<usize>> = positions
+    let indexes_by_key: Vec<Vec<usize>> = indexes
         .chunk_by(|one, next| writes[*one].key == writes[*next].key)
         .map(<[usize]>::to_vec)
         .collect();
 
     // A key stops at its first failure.
-    let write = &write;
-    let write_key = |positions: Vec<usize>| async move {
-        for position in positions {
-            if let Err(error) = write(position).await {
-                return Some((position, error));
+    let write_at = &write_at;
+    let write_key = |indexes: Vec<usize>| async move {
+        for index in indexes {
+            if let Err(error) = write_at(index).await {
+                return Some((index, error));
             }
         }
         None
     };
 
-    stream::iter(keys)
+    stream::iter(indexes_by_key)
         .map(write_key)
         .buffer_unordered(KEYS_AT_ONCE)
         // Each key gives an `Option`, so this keeps only the failures.

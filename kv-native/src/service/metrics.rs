@@ -4,7 +4,7 @@
 //! encoder adds `_total` to the names of counters.
 //!
 //! A *counter* only grows, while a *gauge* may also fall. A *family* is all samples with one name, which differ in
-//! their labels. For a node, `NodeMetrics` calls `status` below, and adds the server's measurements.
+//! their labels. For a node, `NodeMetrics` calls `encode_status`, and adds the server's measurements.
 
 mod measured;
 
@@ -40,24 +40,24 @@ pub(crate) fn encode(status: impl Collector) -> Result<String, fmt::Error> {
 // A proxy has no node, so it reports only its limits.
 impl Collector for ConnectionUsage {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        limits(self, &mut Families(encoder))
+        encode_limits(self, &mut Families(encoder))
     }
 }
 
-fn status(status: &Status, out: &mut Families<'_>) -> fmt::Result {
+fn encode_status(status: &Status, out: &mut Families<'_>) -> fmt::Result {
     let events = status.core.events.iter().chain(&status.server.refusals);
     let events = events.map(|(kind, count)| (kind, *count));
     out.counters("kv_events", "Events on this node since it started.", "kind", events)?;
 
-    node(&status.core, out)?;
-    server(&status.server, out)?;
-    repairs(&status.core.repairs, out)?;
-    groups(&status.core.groups, out)?;
-    storage_sizes(&status.core.storage, out)?;
-    storage_work(&status.core.storage, out)
+    encode_node(&status.core, out)?;
+    encode_server(&status.server, out)?;
+    encode_repairs(&status.core.repairs, out)?;
+    encode_groups(&status.core.groups, out)?;
+    encode_storage_sizes(&status.core.storage, out)?;
+    encode_storage_work(&status.core.storage, out)
 }
 
-fn node(node: &NodeStatus, out: &mut Families<'_>) -> fmt::Result {
+fn encode_node(node: &NodeStatus, out: &mut Families<'_>) -> fmt::Result {
     let members = node.cluster.as_ref().map_or(0, |cluster| cluster.members);
     let linked = node.peers.iter().filter(|peer| peer.linked).count();
     let alive = node.peers.iter().filter(|peer| peer.alive).count();
@@ -85,7 +85,7 @@ fn node(node: &NodeStatus, out: &mut Families<'_>) -> fmt::Result {
     out.gauge("kv_outputs_held", "Outputs waiting for a sync.", node.outputs_held)
 }
 
-fn server(server: &ServerStatus, out: &mut Families<'_>) -> fmt::Result {
+fn encode_server(server: &ServerStatus, out: &mut Families<'_>) -> fmt::Result {
     out.counter("kv_links", "Connections that became links.", server.links_opened)?;
 
     let help = "Links without a connection, because nothing is being sent on them.";
@@ -97,10 +97,10 @@ fn server(server: &ServerStatus, out: &mut Families<'_>) -> fmt::Result {
     let help = "Connection attempts that reached no node.";
     out.counter("kv_dials_failed", help, server.dials_failed)?;
 
-    limits(&server.connections, out)
+    encode_limits(&server.connections, out)
 }
 
-fn limits(usage: &ConnectionUsage, out: &mut Families<'_>) -> fmt::Result {
+fn encode_limits(usage: &ConnectionUsage, out: &mut Families<'_>) -> fmt::Result {
     let help = "Requests and connections that were refused or cut off because of a limit.";
     let refused = usage.refused.iter().map(|(cause, count)| (cause, *count));
     out.counters("kv_requests_refused", help, "cause", refused)?;
@@ -111,7 +111,7 @@ fn limits(usage: &ConnectionUsage, out: &mut Families<'_>) -> fmt::Result {
     out.gauge("kv_body_bytes", "Memory reserved for request and response bodies.", usage.body_bytes)
 }
 
-fn repairs(repairs: &RepairStatus, out: &mut Families<'_>) -> fmt::Result {
+fn encode_repairs(repairs: &RepairStatus, out: &mut Families<'_>) -> fmt::Result {
     let help = "Writes waiting for owners that missed them.";
     out.gauge("kv_repair_missed_writes", help, repairs.missed_writes)?;
 
@@ -135,7 +135,7 @@ fn repairs(repairs: &RepairStatus, out: &mut Families<'_>) -> fmt::Result {
     out.counter("kv_repair_traffic_bytes", help, repairs.traffic_bytes)
 }
 
-fn follower_lags(groups: &[GroupStatus], out: &mut Families<'_>) -> fmt::Result {
+fn encode_follower_lags(groups: &[GroupStatus], out: &mut Families<'_>) -> fmt::Result {
     let help = "Entries that a follower lacks, in the groups that this node leads.";
     let mut family = out.family("kv_raft_follower_lag", help, MetricType::Gauge)?;
     for group in groups {
@@ -148,43 +148,45 @@ fn follower_lags(groups: &[GroupStatus], out: &mut Families<'_>) -> fmt::Result 
     Ok(())
 }
 
-fn groups(groups: &[GroupStatus], out: &mut Families<'_>) -> fmt::Result {
-    follower_lags(groups, out)?;
+fn encode_groups(groups: &[GroupStatus], out: &mut Families<'_>) -> fmt::Result {
+    encode_follower_lags(groups, out)?;
 
-    let mut gauges = |name, help, value: fn(&GroupStatus) -> u64| {
+    let mut gauge_per_group = |name, help, value: fn(&GroupStatus) -> u64| {
         out.gauges(name, help, "group", groups.iter().map(|group| (group.id, value(group))))
     };
 
-    gauges("kv_raft_term", "Current term of the group.", |group| group.term)?;
+    gauge_per_group("kv_raft_term", "Current term of the group.", |group| group.term)?;
     let help = "1 while this node leads the group.";
-    gauges("kv_raft_leading", help, |group| (group.role == RaftRole::Leader).into())?;
+    gauge_per_group("kv_raft_leading", help, |group| (group.role == RaftRole::Leader).into())?;
     let help = "1 while this node knows the leader of the group.";
-    gauges("kv_raft_leader_known", help, |group| group.leader.is_some().into())?;
+    gauge_per_group("kv_raft_leader_known", help, |group| group.leader.is_some().into())?;
 
-    gauges("kv_raft_commit_index", "Index of the last committed entry.", |group| group.commit)?;
+    gauge_per_group("kv_raft_commit_index", "Index of the last committed entry.", |group| {
+        group.commit
+    })?;
     let help = "Index of the last entry that this node has applied.";
-    gauges("kv_raft_applied_index", help, |group| group.applied)?;
+    gauge_per_group("kv_raft_applied_index", help, |group| group.applied)?;
     let help = "Committed entries that this node has not applied yet.";
-    gauges("kv_raft_apply_lag", help, |group| group.lag)?;
+    gauge_per_group("kv_raft_apply_lag", help, |group| group.lag)?;
 
     let help = "1 while this replica serves nothing, because it differs from others.";
-    gauges("kv_raft_replica_stopped", help, |group| {
+    gauge_per_group("kv_raft_replica_stopped", help, |group| {
         (!matches!(group.agreement, Agreement::Agrees | Agreement::Rebuilt)).into()
     })?;
     let help =
         "1 for an hour after this replica was rebuilt, because it differed from the majority.";
-    gauges("kv_raft_replica_rebuilt", help, |group| {
+    gauge_per_group("kv_raft_replica_rebuilt", help, |group| {
         (group.agreement == Agreement::Rebuilt).into()
     })?;
 
-    gauges("kv_raft_voters", "Voters of the group.", |group| group.voters.len() as u64)?;
-    gauges("kv_raft_log_entries", "Entries in the Raft log.", |group| {
+    gauge_per_group("kv_raft_voters", "Voters of the group.", |group| group.voters.len() as u64)?;
+    gauge_per_group("kv_raft_log_entries", "Entries in the Raft log.", |group| {
         // Both `first` and `last` are indexes of entries in the log, so the count includes both ends.
         group.last.saturating_add(1).saturating_sub(group.first)
     })
 }
 
-fn storage_sizes(store: &StorageStatus, out: &mut Families<'_>) -> fmt::Result {
+fn encode_storage_sizes(store: &StorageStatus, out: &mut Families<'_>) -> fmt::Result {
     let help = "Versions of keys, including removals and replaced versions.";
     out.gauge("kv_storage_versions", help, store.entries)?;
     out.gauge("kv_storage_bytes", "Bytes of the keys and values of all versions.", store.bytes)?;
@@ -213,7 +215,7 @@ fn storage_sizes(store: &StorageStatus, out: &mut Families<'_>) -> fmt::Result {
     out.gauges("kv_storage_table_bytes", "Bytes of tables by level.", "level", bytes.enumerate())
 }
 
-fn storage_work(store: &StorageStatus, out: &mut Families<'_>) -> fmt::Result {
+fn encode_storage_work(store: &StorageStatus, out: &mut Families<'_>) -> fmt::Result {
     let StorageStatus { filter, cache, written, .. } = store;
     out.gauge("kv_storage_jobs", "Jobs in progress.", store.jobs)?;
     out.gauge("kv_storage_snapshots", "Open snapshots.", store.snapshots)?;

@@ -58,15 +58,20 @@ pub(crate) struct MonitorState {
     /// The node's data folder.
     pub(super) data: PathBuf,
     pub(super) started: SystemTime,
-    /// The meter's totals at the last two records, older one first. Vitals cover the time since the newer one, or since
-    /// the older one if the newer one is too recent for a meaningful rate.
-    baselines: Mutex<[Baseline; 2]>,
+    baselines: Mutex<Baselines>,
     /// The latest report on the whole cluster. The lock is held while all members are asked for a new one, so that
-    /// concurrent viewers wait for that report instead of asking again.
-    round: Mutex<Option<Round>>,
+    /// concurrent clients wait for that report instead of asking again.
+    latest_round: Mutex<Option<Round>>,
 }
 
-/// The totals of the meter at one moment.
+/// The meter's totals at the last two records. Vitals cover the time since the newer one, or since the older one if
+/// the newer one is too recent for a meaningful rate.
+struct Baselines {
+    older: Baseline,
+    newer: Baseline,
+}
+
+/// The totals of the meter at one time.
 #[derive(Clone)]
 struct Baseline {
     at: Instant,
@@ -88,28 +93,36 @@ enum Question {
 impl MonitorState {
     pub(crate) fn new(recorder: Recorder, data: PathBuf) -> Self {
         let start = Baseline { at: Instant::now(), totals: Totals::default() };
-        let baselines = Mutex::new([start.clone(), start]);
-        Self { recorder, data, started: SystemTime::now(), baselines, round: Mutex::default() }
+        let baselines = Mutex::new(Baselines { older: start.clone(), newer: start });
+        Self {
+            recorder,
+            data,
+            started: SystemTime::now(),
+            baselines,
+            latest_round: Mutex::default(),
+        }
     }
 }
 
 impl<'a> Monitor<'a> {
     /// Records the state of this node regularly, and answers the questions of other members. Never returns.
     pub(crate) async fn run(self) {
-        let answering = async {
-            let mut inquiries = self.service.handle.inquiries().questions();
-            while let Some(inquiry) = inquiries.recv().await {
-                let service = self.service.clone();
-                tokio::spawn(async move {
-                    let answer =
-                        timeout(QUESTION_TIMEOUT, service.monitor().answer(&inquiry)).await;
-                    // After a failure or a timeout, the asker gets an empty answer.
-                    let answer = answer.ok().flatten();
-                    service.handle.inquiries().answer(&inquiry, &answer.unwrap_or_default());
-                });
-            }
-        };
-        tokio::join!(answering, self.record());
+        tokio::join!(self.keep_answering(), self.keep_recording());
+    }
+
+    /// Answers each question of another member in a task of its own.
+    async fn keep_answering(self) {
+        let mut inquiries = self.service.handle.inquiries().questions();
+        while let Some(inquiry) = inquiries.recv().await {
+            let service = self.service.clone();
+            tokio::spawn(async move { service.monitor().send_answer(&inquiry).await });
+        }
+    }
+
+    /// After a failure or a timeout, the asker gets an empty answer.
+    async fn send_answer(self, inquiry: &Inquiry) {
+        let answer = timeout(QUESTION_TIMEOUT, self.answer(inquiry)).await.ok().flatten();
+        self.service.handle.inquiries().answer(inquiry, &answer.unwrap_or_default());
     }
 
     /// The answer to another member's question. `None` if the question is not understood, or cannot be answered.
@@ -129,22 +142,19 @@ impl<'a> Monitor<'a> {
 
     /// Adds a record at each multiple of the interval. All members use the same times, so that their records can be
     /// compared.
-    async fn record(self) {
+    async fn keep_recording(self) {
         let mut clock_error_ms = None;
         loop {
-            // Sleep until the next multiple of the interval. If the last sleep has ended a little early, that multiple
-            // may be the one just recorded. So a multiple that is at most `margin` away is skipped.
-            let margin = INTERVAL_MS / 10;
-            let into_interval = (now_ms(clock_error_ms) + margin) % INTERVAL_MS;
-            sleep(Duration::from_millis(INTERVAL_MS + margin - into_interval)).await;
+            sleep(time_until_next_record(now_ms(clock_error_ms))).await;
 
+            // A node that is not a member has no report, and so nothing to record.
             let Ok((mut report, layout)) = self.own_report().await else { continue };
             clock_error_ms = report.clock_error_ms;
 
             let meter = self.service.handle.meter();
             let mut baselines = self.state().baselines.lock().await;
-            baselines[0] = baselines[1].clone();
-            baselines[1] = Baseline { at: Instant::now(), totals: meter.totals() };
+            baselines.older = baselines.newer.clone();
+            baselines.newer = Baseline { at: Instant::now(), totals: meter.totals() };
 
             // Label the record with the nearest multiple of the interval, as the other members do.
             let nearest_interval = (now_ms(clock_error_ms) + INTERVAL_MS / 2) / INTERVAL_MS;
@@ -164,7 +174,7 @@ impl<'a> Monitor<'a> {
     async fn own_report(self) -> Result<(MemberReport, Layout), Error> {
         let (report, layout) = self.service.handle.report().await?;
 
-        let [older, newer] = &*self.state().baselines.lock().await;
+        let Baselines { older, newer } = &*self.state().baselines.lock().await;
         let baseline = if newer.at.elapsed() < MEASURING_MIN { older } else { newer };
         let vitals = Some(self.vitals_since(baseline, report.clock_error_ms));
         let outdated = self.outdated_folder().await;
@@ -215,23 +225,28 @@ impl<'a> Monitor<'a> {
             disk_bytes: space.total,
             disk_free_bytes: space.free,
             certificate_left_s: certificate_expires.map(|at| at as i64 - now_s),
-            tokens_left_s: self.service.shared.expiring_tokens.left_s(SystemClock::wall()),
+            tokens_left_s: self
+                .service
+                .shared
+                .expiring_tokens
+                .seconds_left_by_user(SystemClock::wall()),
             open_to: self.service.exposure(),
-            near_limits: self.service.reservation().limits().near(),
+            near_limits: self.service.reservation().limits().near_limits(),
         }
     }
 
     /// The files that this node has set aside after it found its data folder outdated, if they are still there.
     async fn outdated_folder(self) -> Option<OutdatedFolder> {
         let data = self.state().data.clone();
-        let look = move || {
+        let find_folder = move || {
             let files = OutdatedFiles::latest(&data)?;
             let path = std::path::absolute(&files.path).ok()?.display().to_string();
             Some(OutdatedFolder { path, reason: files.reason() })
         };
 
         // A disk that hangs must not hold up the report that says so.
-        let finished = timeout(DISK_TIMEOUT, tokio::task::spawn_blocking(look)).await.ok()?;
+        let finished =
+            timeout(DISK_TIMEOUT, tokio::task::spawn_blocking(find_folder)).await.ok()?;
         finished.ok().flatten()
     }
 
@@ -258,8 +273,17 @@ impl Question {
     }
 }
 
+/// The time until the next multiple of the interval. If the last sleep has ended a little early, that multiple may be
+/// the one just recorded. So a multiple that is at most a tenth of the interval away is skipped.
+fn time_until_next_record(now_ms: u64) -> Duration {
+    let margin = INTERVAL_MS / 10;
+    let into_interval = (now_ms + margin) % INTERVAL_MS;
+    Duration::from_millis(INTERVAL_MS + margin - into_interval)
+}
+
 /// Milliseconds since 1970, corrected by the known error of this node's clock.
 fn now_ms(clock_error_ms: Option<i64>) -> u64 {
-    let own = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
-    own.saturating_sub_signed(clock_error_ms.unwrap_or(0))
+    let local_ms =
+        SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
+    local_ms.saturating_sub_signed(clock_error_ms.unwrap_or(0))
 }

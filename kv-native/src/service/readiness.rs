@@ -1,4 +1,5 @@
-//! What a node does by itself to become ready, and what it logs while it is not.
+//! Whether a node is ready for clients, and the *obstacle* if it is not. The node also logs both, and removes one
+//! obstacle by itself: that it has yet to make its cluster require tokens, for `--admin-password-file`.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -74,26 +75,27 @@ impl Readiness<'_> {
     }
 
     async fn log_obstacles(self) {
-        let mut last = None;
-        let mut logged = None;
+        let mut previous_reason = None;
+        let mut logged_reason = None;
         while let Ok(obstacle) = self.obstacle().await {
             let reason = obstacle.map(|(_, text)| text);
 
             // A removal is permanent, so it needs no second check.
-            let lasts = reason == last || reason == Some(NotReady::Removed.to_string());
+            let is_removed = reason == Some(NotReady::Removed.to_string());
+            let is_lasting = reason == previous_reason || is_removed;
             match &reason {
-                Some(text) if lasts && reason != logged => {
+                Some(text) if is_lasting && reason != logged_reason => {
                     warn!("not ready: {text}");
-                    logged.clone_from(&reason);
+                    logged_reason.clone_from(&reason);
                 }
-                None if logged.is_some() => {
+                None if logged_reason.is_some() => {
                     info!("ready again");
-                    logged = None;
+                    logged_reason = None;
                 }
                 _ => {}
             }
 
-            last = reason;
+            previous_reason = reason;
             sleep(CHECK_INTERVAL).await;
         }
     }

@@ -31,9 +31,9 @@ use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::node::NodeView;
 
-use super::{Error, Service};
+use super::{DEFAULT_TIMEOUT, Error, Service};
 pub(crate) use parts::Parts;
-pub(crate) use range::{Begun, Counts, Later};
+pub(crate) use range::{BegunRange, CountCache, DeferredRecords};
 pub(crate) use scan::Scan;
 
 /// The most shards that one call asks at once.
@@ -113,7 +113,7 @@ impl Strong<'_> {
         let read_only_copy = if transaction.writes() { None } else { Some(transaction.clone()) };
         let result = self.transact_at_once(transaction, session, freshness, timeout).await;
 
-        // A transaction that only reads can be split if it reads too much for one step.
+        // A transaction that only reads can be split if it reads too much for one reply.
         if let Err(Error::Request(RequestError::Conflict(Conflict::TooMuchData))) = result
             && let Some(transaction) = read_only_copy
         {
@@ -166,16 +166,17 @@ impl Strong<'_> {
 
     /// Makes another replica the leader of a shard, and waits until it is.
     pub(crate) async fn move_leader(self, shard: ShardId, to: NodeId) -> Result<(), Error> {
-        match self.request(StrongRequest::MoveLeader { shard, to }, None).await? {
+        match self.request(StrongRequest::MoveLeader { shard, to }, DEFAULT_TIMEOUT).await? {
             StrongReply::Leader(leader) if leader == to => Ok(()),
+            // The move has begun, and may still complete.
             _ => Err(RequestError::from(Unknown::ShardTimeout).into()),
         }
     }
 
     /// The leader of a shard, as this node knows it. If it does not know, it asks a replica of the shard.
     pub(crate) async fn leader(self, view: &NodeView, shard: ShardId) -> Option<NodeId> {
-        let own = view.groups.iter().find(|group| group.group == shard.group());
-        if let Some(leader) = own.and_then(|group| group.leader) {
+        let local_replica = view.groups.iter().find(|group| group.group == shard.group());
+        if let Some(leader) = local_replica.and_then(|group| group.leader) {
             return Some(leader.node);
         }
 
@@ -209,13 +210,14 @@ impl Strong<'_> {
         }
 
         let limit = self.service.status().settings.get(Setting::KeyBytesMax);
-        if 3 * limit < 4 * longest {
+        let exceeds_three_quarters = 3 * limit < 4 * longest;
+        if exceeds_three_quarters {
             self.service.reservation().limits().note_near(NearLimit::Key);
         }
     }
 
     async fn change_history(self, request: StrongRequest) -> Result<Revision, Error> {
-        match self.request(request, None).await? {
+        match self.request(request, DEFAULT_TIMEOUT).await? {
             StrongReply::Revision(current) => Ok(current),
             other => Err(Error::unexpected(&other)),
         }

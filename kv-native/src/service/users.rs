@@ -19,7 +19,7 @@ use kv_core::model::request::admin::{AdminRequest, Certainty};
 use tracing::warn;
 
 use super::{Error, Service};
-use crate::server::auth::{Lifetime, Password, matches, new_key, sign};
+use crate::server::auth::{Lifetime, Password, new_key, password_matches, sign};
 use crate::server::clock::SystemClock;
 use crate::server::limits::Cause;
 use crate::server::secure::Key;
@@ -48,18 +48,18 @@ impl Users<'_> {
     /// may reveal that the caller has lost their rights.
     pub(crate) async fn confirm_administrator(self) -> Result<(), RequestError> {
         self.service.check_administrator()?;
-        self.confirm().await?;
+        self.confirm_users().await?;
         self.service.check_administrator()
     }
 
     /// Notes that a user has sent a request, so that operators learn in time when their token expires.
     pub(crate) fn note_use(self, user: &Identity) {
-        self.service.shared.expiring_tokens.note(user, SystemClock::wall());
+        self.service.shared.expiring_tokens.note_use(user, SystemClock::wall());
     }
 
     /// Makes the cluster require tokens, unless it already does. Creates the user [`ADMINISTRATOR`] first, if needed.
     pub(crate) async fn secure(self, password: Password) -> Result<(), Error> {
-        self.confirm().await?;
+        self.confirm_users().await?;
         let auth = self.list()?;
         if auth.enabled {
             return Ok(());
@@ -78,7 +78,7 @@ impl Users<'_> {
 
     /// Exchanges a password for a token that lasts for [`Lifetime::LOGIN`].
     pub(crate) async fn login(self, name: &str, password: String) -> Result<String, Error> {
-        self.confirm().await?;
+        self.confirm_users().await?;
 
         // Checking a password is expensive, so only a few checks run at once, and a client's attempts are limited.
         let limits = self.service.handle.limits();
@@ -87,22 +87,23 @@ impl Users<'_> {
             limits.refusals.count(Cause::Overload, client);
             return Err(RequestError::Busy.into());
         };
-        if !limits.logins.attempt(client, Instant::now()) {
+        let may_try = limits.logins.count_attempt(client, Instant::now());
+        if !may_try {
             limits.refusals.count(Cause::Logins, client);
             return Err(Error::TooManyLogins);
         }
 
-        // For an unknown user, `matches` takes just as long, so the time does not reveal which users exist.
-        let hashed = self.auth().users.get(name).and_then(|user| user.password.clone());
-        if !matches(password, hashed.clone()).await {
+        // For an unknown user, `password_matches` takes just as long, so the time does not reveal which users exist.
+        let hashed = self.auth_or_empty().users.get(name).and_then(|user| user.password.clone());
+        if !password_matches(password, hashed.clone()).await {
             return Err(Error::LoginFailed);
         }
 
         // The check took time. If the password has changed meanwhile, the old one must not get a token.
-        let auth = self.auth();
+        let auth = self.auth_or_empty();
         let user = auth.users.get(name).filter(|user| user.password == hashed);
         let token = sign(name, user.ok_or(Error::LoginFailed)?, Lifetime::LOGIN);
-        // `attempt` has counted this login as failed, so that hanging up early evades no limit. Take that back.
+        // The attempt was counted as failed, so that hanging up early evades no limit. Take that back.
         limits.logins.succeeded(client);
         Ok(token)
     }
@@ -115,10 +116,10 @@ impl Users<'_> {
     ) -> Result<String, Error> {
         // The rights are checked again after the confirmation, which may reveal that they were revoked.
         self.service.handle.permissions().check_authenticated_administrator()?;
-        self.confirm().await?;
+        self.confirm_users().await?;
         self.service.handle.permissions().check_authenticated_administrator()?;
 
-        let auth = self.auth();
+        let auth = self.auth_or_empty();
         let user = auth.users.get(name).ok_or_else(|| Error::UnknownUser { name: name.into() })?;
         Ok(sign(name, user, lifetime))
     }
@@ -126,14 +127,14 @@ impl Users<'_> {
     /// All users and roles. This includes keys and password hashes, which no client may see.
     pub(crate) fn list(self) -> Result<Arc<Auth>, Error> {
         // The users are read first, so that the caller's rights are checked against these or later ones.
-        let auth = self.of_member();
+        let auth = self.auth_as_member();
         self.service.check_administrator()?;
         Ok(auth?)
     }
 
     /// Whether the cluster requires tokens. Anybody may ask.
     pub(crate) fn are_required(self) -> Result<bool, Error> {
-        Ok(self.of_member()?.enabled)
+        Ok(self.auth_as_member()?.enabled)
     }
 
     /// Sets whether the cluster requires tokens.
@@ -173,13 +174,16 @@ impl Users<'_> {
         secret: &Key,
         from: IpAddr,
     ) -> Result<(), Error> {
-        self.confirm().await?;
-        // The caller may have no rights at all, so the node acts in its own name, which has all of them.
-        let node = self.service.as_node();
-        let auth = node.users().list()?;
+        self.confirm_users().await?;
+        // The caller may have no rights at all.
+        let with_all_rights = self.service.as_node();
+        let auth = with_all_rights.users().list()?;
         if !auth.rights_of(&name).administers() {
-            let all = auth.users.keys().filter(|name| auth.rights_of(name).administers());
-            return Err(Error::NotAdministrator { administrators: all.cloned().collect() });
+            let administrators =
+                auth.users.keys().filter(|name| auth.rights_of(name).administers());
+            return Err(Error::NotAdministrator {
+                administrators: administrators.cloned().collect(),
+            });
         }
 
         let password = Some(password.hashed().await.map_err(Error::System)?);
@@ -192,7 +196,7 @@ impl Users<'_> {
         self.service.shared.monitor.recorder.event(event.into(), warns);
 
         let change = AuthChange::User { name, password, key, roles: None, is_new: false };
-        node.users().change(change).await
+        with_all_rights.users().change(change).await
     }
 
     /// Removes a user, which revokes their tokens.
@@ -217,7 +221,7 @@ impl Users<'_> {
     }
 
     /// Waits until this node's copy of the users is confirmed.
-    async fn confirm(self) -> Result<(), RequestError> {
+    async fn confirm_users(self) -> Result<(), RequestError> {
         self.service.handle.await_users(Certainty::Confirmed).await
     }
 
@@ -226,7 +230,7 @@ impl Users<'_> {
     }
 
     /// The users and roles of the cluster. Fails unless this node is a member, because only members know them.
-    fn of_member(self) -> Result<Arc<Auth>, Unavailable> {
+    fn auth_as_member(self) -> Result<Arc<Auth>, Unavailable> {
         let status = self.service.status();
         let layout = status.layout.as_ref().ok_or(Unavailable::NotMember)?;
         if !status.is_member() {
@@ -236,7 +240,7 @@ impl Users<'_> {
     }
 
     /// The users and roles that this node has; none outside a cluster.
-    fn auth(self) -> Arc<Auth> {
+    fn auth_or_empty(self) -> Arc<Auth> {
         self.service
             .status()
             .layout

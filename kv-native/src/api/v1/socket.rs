@@ -137,7 +137,7 @@ impl Conversation for Socket {
         let mut stopping = pin!(self.app.service.stopping());
         let mut running = FuturesUnordered::new();
         let mut open_ids = OpenIds::new();
-        let running_max = self.app.connections.limits.streams() as usize;
+        let running_max = self.app.connections.limits.streams_max() as usize;
 
         loop {
             // `running` is polled first, so that each request counts against the limits before the next one is read.

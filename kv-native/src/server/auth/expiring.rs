@@ -18,14 +18,14 @@ use super::Lifetime;
 use crate::server::mutex::lock;
 
 /// How long before its end a token is reported, in seconds.
-const WARNING_S: i64 = 14 * 86_400;
+const WARN_BEFORE_EXPIRY_S: i64 = 14 * 86_400;
 
 /// For how long a token is reported after its last use, in seconds. That covers a job that runs every night.
-const UNUSED_S: i64 = 2 * 86_400;
+const REPORT_AFTER_USE_S: i64 = 2 * 86_400;
 
 /// For how long a token is reported after its last use if its user has since used one that lasts longer, in seconds.
 /// Another program of that user may still have the old one.
-const REPLACED_S: i64 = 3_600;
+const REPORT_AFTER_REPLACEMENT_S: i64 = 3_600;
 
 /// How far the clock of the node that has signed a token may be ahead, in seconds.
 const CLOCK_SKEW_S: i64 = 600;
@@ -35,7 +35,7 @@ const CLOCK_SKEW_S: i64 = 600;
 struct Token {
     expires: i64,
     /// When a request last came with the token.
-    used: i64,
+    last_used: i64,
     /// Whether its user has since used a token that lasts longer.
     is_replaced: bool,
 }
@@ -43,61 +43,62 @@ struct Token {
 impl Token {
     /// Whether the last use is recent enough for the token to be reported.
     fn is_in_use(&self, now: i64) -> bool {
-        let reported_for = if self.is_replaced { REPLACED_S } else { UNUSED_S };
-        now - self.used < reported_for
+        let reported_for =
+            if self.is_replaced { REPORT_AFTER_REPLACEMENT_S } else { REPORT_AFTER_USE_S };
+        now - self.last_used < reported_for
     }
 }
 
 /// The token of each user that expires first.
 #[derive(Debug, Default)]
 pub(crate) struct ExpiringTokens {
-    users: Mutex<BTreeMap<Arc<str>, Token>>,
-    /// Whether `users` has an entry. While it has none, only a request with an expiring token takes the lock.
-    has_any: AtomicBool,
+    by_user: Mutex<BTreeMap<Arc<str>, Token>>,
+    /// Whether `by_user` has an entry. While it has none, only a request with an expiring token takes the lock.
+    has_entries: AtomicBool,
 }
 
 impl ExpiringTokens {
     /// Notes that a user has sent a request with a token.
-    pub(crate) fn note(&self, user: &Identity, now: Wall) {
+    pub(crate) fn note_use(&self, user: &Identity, now: Wall) {
         let expires = seconds(user.expires);
         let now = seconds(now);
 
         // If the signing node's clock is ahead, a new login seems to have more than its lifetime left.
         let may_be_login = expires - now <= Lifetime::LOGIN.seconds() as i64 + CLOCK_SKEW_S;
-        let expires_soon = !may_be_login && expires - now < WARNING_S;
-        if !expires_soon && !self.has_any.load(Relaxed) {
+        let expires_soon = !may_be_login && expires - now < WARN_BEFORE_EXPIRY_S;
+        if !expires_soon && !self.has_entries.load(Relaxed) {
             return;
         }
 
-        let mut users = lock(&self.users);
-        // A replaced token is no longer reported after `REPLACED_S`, but is kept as long as any other. If it were
-        // forgotten and then used again in its last hours, it would be taken for a login.
-        users.retain(|_, token| now - token.used < UNUSED_S);
+        let mut by_user = lock(&self.by_user);
+        // A replaced token is soon no longer reported, but is kept as long as any other. If it were forgotten and then
+        // used again in its last hours, it would be taken for a login.
+        by_user.retain(|_, token| now - token.last_used < REPORT_AFTER_USE_S);
 
-        let token = Token { expires, used: now, is_replaced: false };
-        match users.get_mut(&user.name) {
-            // Only the expiry distinguishes tokens here, so this is the known token again.
-            Some(known) if known.expires == expires => *known = token,
-            // The known token expires first, so it remains the one to report.
-            Some(known) if known.expires < expires && known.is_in_use(now) => {
+        let incoming = Token { expires, last_used: now, is_replaced: false };
+        match by_user.get_mut(&user.name) {
+            // Only the expiry distinguishes tokens here, so this is the noted token again.
+            Some(noted) if noted.expires == expires => *noted = incoming,
+            // The noted token expires first, so it remains the one to report.
+            Some(noted) if noted.expires < expires && noted.is_in_use(now) => {
                 // A login does not replace a token that lasts long.
-                known.is_replaced |= !may_be_login;
+                noted.is_replaced |= !may_be_login;
             }
-            // The user has no known token, or one that expires later or is no longer in use.
+            // The user has no noted token, or one that expires later or is no longer in use.
             _ if expires_soon => {
-                users.insert(Arc::clone(&user.name), token);
+                by_user.insert(Arc::clone(&user.name), incoming);
             }
             _ => {}
         }
-        self.has_any.store(!users.is_empty(), Relaxed);
+        self.has_entries.store(!by_user.is_empty(), Relaxed);
     }
 
     /// For each user with a reported token, the seconds until that token expires. Negative if it has expired.
-    pub(crate) fn left_s(&self, now: Wall) -> BTreeMap<String, i64> {
+    pub(crate) fn seconds_left_by_user(&self, now: Wall) -> BTreeMap<String, i64> {
         let now = seconds(now);
-        let users = lock(&self.users);
-        let recent = users.iter().filter(|(_, token)| token.is_in_use(now));
-        recent.map(|(name, token)| (name.to_string(), token.expires - now)).collect()
+        let by_user = lock(&self.by_user);
+        let in_use = by_user.iter().filter(|(_, token)| token.is_in_use(now));
+        in_use.map(|(name, token)| (name.to_string(), token.expires - now)).collect()
     }
 }
 
@@ -111,28 +112,55 @@ mod tests {
 
     use super::*;
 
+    const HOUR_S: i64 = 3_600;
+
+    fn at_hour(hour: u64) -> Wall {
+        Wall(hour * 3_600_000_000)
+    }
+
+    /// A token of the user `job`.
+    fn expiring_at_hour(hour: u64) -> Identity {
+        Identity {
+            name: "job".into(),
+            key: Hidden([0; 32]),
+            expires: at_hour(hour),
+            is_required: false,
+        }
+    }
+
+    fn reported_hours_left(tokens: &ExpiringTokens, now: Wall) -> Option<i64> {
+        tokens.seconds_left_by_user(now).get("job").map(|seconds| seconds / HOUR_S)
+    }
+
     #[test]
     fn a_token_is_reported_until_it_is_replaced_or_unused_and_a_login_never() {
         let tokens = ExpiringTokens::default();
-        let hour = |hours: u64| Wall(hours * 3_600_000_000);
-        let left_after_use = |expires, now| {
-            let user = Identity {
-                name: "job".into(),
-                key: Hidden([0; 32]),
-                expires: hour(expires),
-                is_required: false,
-            };
-            tokens.note(&user, hour(now));
-            tokens.left_s(hour(now)).get("job").map(|left| left / 3_600)
+        let hours_left_after_use = |token: &Identity, now: Wall| {
+            tokens.note_use(token, now);
+            reported_hours_left(&tokens, now)
         };
-        assert_eq!([left_after_use(12, 0), left_after_use(400, 0)], [None, None]);
-        assert_eq!([left_after_use(400, 370), left_after_use(383, 371)], [Some(30), Some(29)]);
-        // Other programs of the same user do not hide it.
-        assert_eq!(left_after_use(400, 372), Some(28));
-        assert_eq!([left_after_use(450, 372), left_after_use(2_000, 372)], [Some(28); 2]);
-        assert_eq!(left_after_use(400, 399), Some(1));
-        assert_eq!(tokens.left_s(hour(401))["job"], -3_600);
-        assert!(tokens.left_s(hour(448)).is_empty());
-        assert_eq!(left_after_use(2_000, 402), None);
+        let login = expiring_at_hour(12);
+        let old = expiring_at_hour(400);
+        let renewed = expiring_at_hour(2_000);
+
+        // Neither a login nor a token with over 14 days left is reported.
+        assert_eq!(hours_left_after_use(&login, at_hour(0)), None);
+        assert_eq!(hours_left_after_use(&old, at_hour(0)), None);
+        assert_eq!(hours_left_after_use(&old, at_hour(370)), Some(30));
+
+        // Other programs of the same user do not hide the old token, whether they log in or have a later one.
+        let later_login = expiring_at_hour(371 + 12);
+        assert_eq!(hours_left_after_use(&later_login, at_hour(371)), Some(29));
+        assert_eq!(hours_left_after_use(&old, at_hour(372)), Some(28));
+        assert_eq!(hours_left_after_use(&expiring_at_hour(450), at_hour(372)), Some(28));
+        assert_eq!(hours_left_after_use(&renewed, at_hour(372)), Some(28));
+
+        // In its last hours, the old token is not taken for a login. It is still reported once it has expired.
+        assert_eq!(hours_left_after_use(&old, at_hour(399)), Some(1));
+        assert_eq!(tokens.seconds_left_by_user(at_hour(401))["job"], -HOUR_S);
+
+        // The report ends after two days without a use, or once the renewed token has taken over.
+        assert!(tokens.seconds_left_by_user(at_hour(448)).is_empty());
+        assert_eq!(hours_left_after_use(&renewed, at_hour(402)), None);
     }
 }

@@ -10,11 +10,11 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 /// The allowed length of a password, in characters.
-const CHARACTERS: std::ops::RangeInclusive<usize> = 8..=1_000;
+const ALLOWED_LENGTH: std::ops::RangeInclusive<usize> = 8..=1_000;
 
 /// Limits how many passwords are hashed at once. Each takes 19 MiB of memory, and a few hundredths of a
 /// second of processor time.
-static HASHING: LazyLock<Arc<Semaphore>> = LazyLock::new(|| Arc::new(Semaphore::new(2)));
+static HASHING_PERMITS: LazyLock<Arc<Semaphore>> = LazyLock::new(|| Arc::new(Semaphore::new(2)));
 
 /// The hash checked for unknown users, so that the time of an answer does not reveal which users exist.
 static DUMMY_HASH: LazyLock<Option<String>> =
@@ -27,13 +27,13 @@ pub(crate) struct Password(String);
 impl Password {
     /// Checks the length of a password.
     pub(crate) fn new(password: String) -> Result<Self, String> {
-        if CHARACTERS.contains(&password.chars().count()) {
+        if ALLOWED_LENGTH.contains(&password.chars().count()) {
             return Ok(Self(password));
         }
         Err(format!(
             "a password must be {} to {} characters long; nothing was changed",
-            CHARACTERS.start(),
-            CHARACTERS.end()
+            ALLOWED_LENGTH.start(),
+            ALLOWED_LENGTH.end()
         ))
     }
 
@@ -44,24 +44,25 @@ impl Password {
 }
 
 /// Whether a password matches a hash. Without a hash, no password matches, but the check takes as long.
-pub(crate) async fn matches(password: String, hashed: Option<Hidden<String>>) -> bool {
+pub(crate) async fn password_matches(password: String, hashed: Option<Hidden<String>>) -> bool {
     let compare = move || {
-        let known = hashed.as_ref().map(|hashed| &hashed.0);
-        let Some(hash) = known.or(DUMMY_HASH.as_ref()) else { return false };
+        let stored = hashed.as_ref().map(|hashed| &hashed.0);
+        let Some(hash) = stored.or(DUMMY_HASH.as_ref()) else { return false };
         let Ok(hash) = PasswordHash::new(hash) else { return false };
         let is_same = Argon2::default().verify_password(password.as_bytes(), &hash).is_ok();
         // Guessing the password of `DUMMY_HASH` must not log in an unknown user.
-        is_same && known.is_some()
+        is_same && stored.is_some()
     };
+    // If the check could not run, nobody is let in.
     run_limited(compare).await.unwrap_or(false)
 }
 
-/// Runs slow work within the limit of [`HASHING`]. The permit is held until the work is done, even if the
+/// Runs slow work within the limit of [`HASHING_PERMITS`]. The permit is held until the work is done, even if the
 /// caller no longer waits.
 async fn run_limited<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, String> {
-    let permit = Arc::clone(&HASHING).acquire_owned().await;
+    let permit = Arc::clone(&HASHING_PERMITS).acquire_owned().await;
     let done = spawn_blocking(move || {
         let _permit = permit;
         work()
@@ -86,9 +87,9 @@ mod tests {
         let hashed = new().hashed().await.unwrap();
         assert!(hashed.0.starts_with("$argon2id$"));
         assert_ne!(hashed, new().hashed().await.unwrap(), "each has a salt");
-        assert!(matches("correct horse".into(), Some(hashed.clone())).await);
-        assert!(!matches("correct horsf".into(), Some(hashed)).await);
-        assert!(!matches("not the password of any user".into(), None).await);
+        assert!(password_matches("correct horse".into(), Some(hashed.clone())).await);
+        assert!(!password_matches("correct horsf".into(), Some(hashed)).await);
+        assert!(!password_matches("not the password of any user".into(), None).await);
         assert!(Password::new("short".into()).is_err());
     }
 }

@@ -4,7 +4,7 @@
 //! the user a new key, which makes all earlier tokens invalid. A token contains no rights; they are looked
 //! up for each request.
 //!
-//! A token is `kv.NAME.EXPIRY.CODE`: the name in base64, the expiry in seconds since 1970, and the
+//! A token is `kv.NAME.EXPIRY.SIGNATURE`: the name in base64, the expiry in seconds since 1970, and the
 //! HMAC-SHA256 of everything before it.
 //!
 //! The user's key also *seals* other texts that a client must send back unchanged, such as the id of a session. And a
@@ -65,15 +65,15 @@ fn identity(name: Arc<str>, user: &User, expires: u64) -> Identity {
 ///
 /// The text must not contain `-`. The signature may contain one, so `unseal` splits at the first.
 pub(crate) fn seal(user: &Identity, text: &str) -> String {
-    let code = hmac::sign(&sealing_key(user), text.as_bytes());
-    format!("{text}-{}", URL_SAFE_NO_PAD.encode(code))
+    let signature = hmac::sign(&sealing_key(user), text.as_bytes());
+    format!("{text}-{}", URL_SAFE_NO_PAD.encode(signature))
 }
 
 /// The text that was sealed; `None` if it was not sealed for this user.
 pub(crate) fn unseal<'a>(user: &Identity, sealed: &'a str) -> Option<&'a str> {
-    let (text, code) = sealed.split_once('-')?;
-    let code = URL_SAFE_NO_PAD.decode(code).ok()?;
-    hmac::verify(&sealing_key(user), text.as_bytes(), &code).ok()?;
+    let (text, signature) = sealed.split_once('-')?;
+    let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
+    hmac::verify(&sealing_key(user), text.as_bytes(), &signature).ok()?;
     Some(text)
 }
 
@@ -92,8 +92,8 @@ pub(crate) fn sign(name: &str, user: &User, lifetime: Lifetime) -> String {
     let name = URL_SAFE_NO_PAD.encode(name);
     let expires = now_in_seconds().saturating_add(lifetime.seconds());
     let signed = format!("kv.{name}.{expires}");
-    let code = hmac::sign(&key_of(user), signed.as_bytes());
-    format!("{signed}.{}", URL_SAFE_NO_PAD.encode(code))
+    let signature = hmac::sign(&token_key(user), signed.as_bytes());
+    format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature))
 }
 
 /// Checks a token and returns its user. The error says why it is invalid, and what to do.
@@ -108,19 +108,19 @@ pub(crate) fn user_of(token: &str, auth: &Auth) -> Result<Identity, &'static str
 
 /// Parses a token and checks its signature, but not whether it has expired.
 fn verify(token: &str, auth: &Auth) -> Option<Identity> {
-    let (signed, code) = token.rsplit_once('.')?;
+    let (signed, signature) = token.rsplit_once('.')?;
     let (name, expiry) = signed.strip_prefix("kv.")?.split_once('.')?;
     let name = String::from_utf8(URL_SAFE_NO_PAD.decode(name).ok()?).ok()?;
-    let code = URL_SAFE_NO_PAD.decode(code).ok()?;
+    let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
 
     let user = auth.users.get(&name)?;
-    hmac::verify(&key_of(user), signed.as_bytes(), &code).ok()?;
+    hmac::verify(&token_key(user), signed.as_bytes(), &signature).ok()?;
 
     let expires = expiry.parse().ok()?;
     Some(identity(name.into(), user, expires))
 }
 
-fn key_of(user: &User) -> Key {
+fn token_key(user: &User) -> Key {
     Key::new(HMAC_SHA256, &user.key.0)
 }
 
@@ -168,8 +168,8 @@ mod tests {
         let ann = user_of(&token, &auth).unwrap();
         let endless = format!("kv.{}.{}", URL_SAFE_NO_PAD.encode("ann"), u64::MAX);
         assert!(user_of(&seal(&ann, &endless).replacen('-', ".", 1), &auth).is_err());
-        let (signed, code) = token.rsplit_once('.').unwrap();
-        assert_eq!(unseal(&ann, &format!("{signed}-{code}")), None);
+        let (signed, signature) = token.rsplit_once('.').unwrap();
+        assert_eq!(unseal(&ann, &format!("{signed}-{signature}")), None);
     }
 
     #[test]

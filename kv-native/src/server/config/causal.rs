@@ -12,7 +12,7 @@ use clap::{Args, ValueEnum};
 use kv_core::model::id::NodeId;
 use kv_core::model::ring::sharding::{SHARD_NODES_MIN, Sharding, ShardingChange};
 
-use super::{Address, ListedNode, Misuse, alias};
+use super::{Address, AliasedOption, ListedNode, Misuse, value_from_alias};
 
 /// `SHARD_FORMAT` may be written in any case.
 const IGNORE_CASE: bool = true;
@@ -51,16 +51,17 @@ pub struct CausalConfig {
 }
 
 impl CausalArgs {
-    /// Derives the configuration for a cluster with these first members. `variable` reads the environment.
+    /// Derives the configuration for a cluster with these first members. `read_variable` reads the environment.
     pub(super) fn resolved(
         &self,
         listed: &[ListedNode],
-        variable: impl Fn(&str) -> Option<String>,
+        read_variable: impl Fn(&str) -> Option<String>,
     ) -> Result<CausalConfig, Misuse> {
-        let alias_format = alias("shard format", &variable)?
+        let alias_format = value_from_alias(AliasedOption::ShardFormat, &read_variable)?
             .and_then(|text| ShardFormat::from_str(&text, IGNORE_CASE).ok());
-        let alias_count = alias("causal shards", &variable)?.and_then(|text| text.parse().ok());
-        let has_view = alias("view", &variable)?.is_some();
+        let alias_count = value_from_alias(AliasedOption::CausalShards, &read_variable)?
+            .and_then(|text| text.parse().ok());
+        let has_view = value_from_alias(AliasedOption::View, &read_variable)?.is_some();
 
         // Without a given number, the nodes in `VIEW` form one shard.
         let given_count = self.causal_shards.or(alias_count);
@@ -76,7 +77,7 @@ impl CausalArgs {
         }
 
         let first_shards = match count {
-            Some(count) if !listed.is_empty() => Some(divide(listed, count)),
+            Some(count) if !listed.is_empty() => Some(divide_into_shards(listed, count)),
             _ => None,
         };
         Ok(CausalConfig {
@@ -88,7 +89,7 @@ impl CausalArgs {
 }
 
 /// The change that divides the listed nodes into this many shards.
-fn divide(listed: &[ListedNode], count: usize) -> ShardingChange {
+fn divide_into_shards(listed: &[ListedNode], count: usize) -> ShardingChange {
     let nodes: Vec<NodeId> = listed.iter().map(|node| NodeId::of_name(&node.name)).collect();
     // The zones of the other nodes are not known before they have joined. So assume that no two nodes share a zone.
     let share_zone = |_, _| false;

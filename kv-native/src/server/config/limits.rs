@@ -23,6 +23,13 @@ const CONNECTIONS_MIN: u64 = 8;
 /// the largest values, that can reach a quarter of this amount.
 const MIB_PER_THREAD: u32 = 256;
 
+const DEFAULT_IDLE_TIMEOUT: Duration = Duration::from_secs(120);
+
+const MIB: u64 = 1 << 20;
+
+/// The largest budget, in MiB: 1024 GiB.
+const BUDGET_MIB_MAX: u32 = 1_048_576;
+
 /// Options for the limits of a node or a proxy.
 #[derive(Args, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LimitArgs {
@@ -48,12 +55,12 @@ impl LimitArgs {
     /// because more threads than processors only wake each other.
     pub(crate) fn serving_threads(self, processors: usize) -> usize {
         let mib = self.memory.unwrap_or_else(Budget::default_mib).max(Budget::MIN_MIB);
-        let most = (mib / MIB_PER_THREAD) as usize;
+        let threads_max = (mib / MIB_PER_THREAD) as usize;
         let Some(asked) = self.threads.map(usize::from) else {
-            return (processors.max(2) - 1).min(most);
+            return (processors.max(2) - 1).min(threads_max);
         };
 
-        if most < asked {
+        if threads_max < asked {
             tracing::warn!(
                 "with {asked} threads, large values may take this process beyond its memory budget of {mib} MiB; allow {MIB_PER_THREAD} MiB of --memory for each, or lower --threads"
             );
@@ -61,8 +68,12 @@ impl LimitArgs {
         asked
     }
 
-    /// The limits of a process that may open `files` files.
-    pub(crate) fn of_process(self, program: Program, files: u64) -> Result<Arc<Limits>, Misuse> {
+    /// The limits of a process that may open `files_max` files.
+    pub(crate) fn of_process(
+        self,
+        program: Program,
+        files_max: u64,
+    ) -> Result<Arc<Limits>, Misuse> {
         let mib = self.memory.unwrap_or_else(Budget::default_mib);
         if mib < Budget::MIN_MIB {
             tracing::warn!(
@@ -72,11 +83,11 @@ impl LimitArgs {
         }
         let budget = Budget { mib: mib.max(Budget::MIN_MIB), program };
 
-        let spare_files = files.saturating_sub(RESERVED_FILES);
-        let open = match self.max_connections {
+        let spare_files = files_max.saturating_sub(RESERVED_FILES);
+        let open_max = match self.max_connections {
             Some(asked) if spare_files < asked => {
                 return Err(Misuse(format!(
-                    "--max-connections {asked} needs {} open files, but this process may open only {files}; raise that limit (ulimit -n), or allow fewer connections",
+                    "--max-connections {asked} needs {} open files, but this process may open only {files_max}; raise that limit (ulimit -n), or allow fewer connections",
                     asked.saturating_add(RESERVED_FILES)
                 )));
             }
@@ -88,28 +99,28 @@ impl LimitArgs {
                 )));
             }
             Some(asked) => asked,
-            None => (files / 4 * 3).min(spare_files).min(budget.connections()),
+            None => (files_max / 4 * 3).min(spare_files).min(budget.connections()),
         };
 
-        if open < CONNECTIONS_MIN {
+        if open_max < CONNECTIONS_MIN {
             return Err(Misuse(format!(
-                "this process may open only {files} files, but a node needs at least {}; raise that limit (ulimit -n)",
+                "this process may open only {files_max} files, but a node needs at least {}; raise that limit (ulimit -n)",
                 RESERVED_FILES + CONNECTIONS_MIN
             )));
         }
 
         // Further connections are accepted, but wait unread until an open one closes. They may take half of the
         // remaining file descriptors, and there may be four for each open connection.
-        let waiting = ((spare_files - open) / 2).min(4 * open);
-        let idle = self.idle_timeout.unwrap_or(Duration::from_secs(120));
-        Ok(Limits::new(budget, open, waiting, idle))
+        let waiting = ((spare_files - open_max) / 2).min(4 * open_max);
+        let idle = self.idle_timeout.unwrap_or(DEFAULT_IDLE_TIMEOUT);
+        Ok(Limits::new(budget, open_max, waiting, idle))
     }
 }
 
 /// Parses `--memory`, of which a bare number counts MiB.
 fn mebibytes(text: &str) -> Result<u32, String> {
-    match u32::try_from(units::size_in(1 << 20, text)? >> 20) {
-        Ok(mib @ Budget::MIN_MIB..=1_048_576) => Ok(mib),
+    match u32::try_from(units::size_in(MIB, text)? / MIB) {
+        Ok(mib @ Budget::MIN_MIB..=BUDGET_MIB_MAX) => Ok(mib),
         _ => Err(format!("the budget must be from {}MiB to 1024GiB", Budget::MIN_MIB)),
     }
 }
@@ -120,17 +131,17 @@ mod tests {
 
     #[test]
     fn file_descriptors_are_reserved_for_data() {
-        let open = |max_connections, files| {
+        let open_max = |max_connections, files_max| {
             let args = LimitArgs { max_connections, memory: Some(1_024), ..LimitArgs::default() };
-            args.of_process(Program::Node, files).map(|limits| limits.connections)
+            args.of_process(Program::Node, files_max).map(|limits| limits.connections)
         };
-        assert_eq!(open(None, 1_048_576), Ok(3_072));
-        assert!(open(Some(3_073), 1_048_576).unwrap_err().0.contains("raise --memory"));
-        assert_eq!(open(None, 1_024), Ok(768));
-        assert_eq!(open(None, 128), Ok(64));
-        assert_eq!(open(Some(960), 1_024), Ok(960));
-        assert!(open(Some(961), 1_024).unwrap_err().0.contains("1025 open files"));
-        assert!(open(None, 64).unwrap_err().0.contains("ulimit -n"));
+        assert_eq!(open_max(None, 1_048_576), Ok(3_072));
+        assert!(open_max(Some(3_073), 1_048_576).unwrap_err().0.contains("raise --memory"));
+        assert_eq!(open_max(None, 1_024), Ok(768));
+        assert_eq!(open_max(None, 128), Ok(64));
+        assert_eq!(open_max(Some(960), 1_024), Ok(960));
+        assert!(open_max(Some(961), 1_024).unwrap_err().0.contains("1025 open files"));
+        assert!(open_max(None, 64).unwrap_err().0.contains("ulimit -n"));
     }
 
     #[test]

@@ -16,17 +16,17 @@ use crate::server::secure::Reach;
 
 impl NodeConfig {
     /// Warnings about options and variables that others make useless. The arguments are those of [`Self::of`]:
-    /// `variable` looks up an environment variable.
+    /// `read_variable` looks up an environment variable.
     pub(crate) fn unused_options(
         &self,
         args: &NodeArgs,
-        variable: impl Fn(&str) -> Option<String>,
+        read_variable: impl Fn(&str) -> Option<String>,
     ) -> Vec<String> {
-        let is_set = |name| variable(name).is_some_and(|value| !value.is_empty());
+        let is_set = |name| read_variable(name).is_some_and(|value| !value.is_empty());
         let mut warnings = Vec::new();
 
         for name in ALIASES.iter().map(|alias| alias.variable) {
-            if is_set(name) && is_overridden(name, args, &variable) {
+            if is_set(name) && is_overridden(name, args, &read_variable) {
                 warnings.push(format!(
                     "{name} has no effect, because another option or variable takes precedence"
                 ));
@@ -55,6 +55,7 @@ impl NodeConfig {
             warnings.push("--insecure does not open this node to all clients, because --plain-http-from takes precedence".into());
         }
 
+        // `NodeConfig::of` has refused an invalid list already.
         let listed = parse_cluster_list(&args.cluster).unwrap_or_default();
         let own_entry = listed.iter().find(|node| Some(&node.name) == self.name.as_ref());
         if let Some(own) = own_entry.map(|node| &node.address)
@@ -84,7 +85,7 @@ impl NodeConfig {
         };
 
         let mut warnings = Vec::new();
-        let mut compare = |option: &str, given: Option<usize>, actual: usize| {
+        let mut warn_if_differs = |option: &str, given: Option<usize>, actual: usize| {
             if let Some(given) = given
                 && given != actual
             {
@@ -93,9 +94,13 @@ impl NodeConfig {
                 ));
             }
         };
-        compare("--partitions", self.partitions.map(usize::from), layout.ring.partitions().into());
-        compare("--shards", self.shards.map(|shards| shards as usize), layout.shards.len());
-        compare("--causal-shards", causal_shards, layout.causal.shards.len());
+        warn_if_differs(
+            "--partitions",
+            self.partitions.map(usize::from),
+            layout.ring.partitions().into(),
+        );
+        warn_if_differs("--shards", self.shards.map(|shards| shards as usize), layout.shards.len());
+        warn_if_differs("--causal-shards", causal_shards, layout.causal.shards.len());
 
         if was_member && let Some(option) = self.option_for_other_cluster(layout) {
             warnings.push(format!(
@@ -125,8 +130,12 @@ impl NodeConfig {
 }
 
 /// Whether an option, or another variable, takes precedence over a variable of [`ALIASES`].
-fn is_overridden(name: &str, args: &NodeArgs, variable: impl Fn(&str) -> Option<String>) -> bool {
-    let is_set = |name| variable(name).is_some_and(|value| !value.is_empty());
+fn is_overridden(
+    name: &str,
+    args: &NodeArgs,
+    read_variable: impl Fn(&str) -> Option<String>,
+) -> bool {
+    let is_set = |name| read_variable(name).is_some_and(|value| !value.is_empty());
     // `SOCKET_ADDRESS` stands for `--advertise`, and also makes the node listen on that port.
     let has_listen =
         !args.listen.is_empty() || (args.advertise.is_none() && is_set("SOCKET_ADDRESS"));
@@ -159,9 +168,12 @@ mod tests {
         args: NodeArgs,
     }
 
-    fn warnings(options: &str, variable: impl Fn(&str) -> Option<String>) -> String {
+    fn warnings(options: &str, read_variable: impl Fn(&str) -> Option<String>) -> String {
         let Line { args } = Line::parse_from(format!("node {options}").split_whitespace());
-        NodeConfig::of(&args, &variable).unwrap().unused_options(&args, &variable).join("\n")
+        NodeConfig::of(&args, &read_variable)
+            .unwrap()
+            .unused_options(&args, &read_variable)
+            .join("\n")
     }
 
     #[test]
@@ -185,10 +197,11 @@ mod tests {
         for alias in ALIASES {
             let valid = ["1", "json", "warn", "localhost:2"]
                 .into_iter()
-                .find(|value| (alias.value)(value).is_ok());
-            let variable =
-                |name: &str| if name == alias.variable { valid.map(String::from) } else { None };
-            let found = warnings(all, variable);
+                .find(|value| (alias.convert)(value).is_ok());
+            let read_variable = |name: &str| {
+                if name == alias.variable { valid.map(String::from) } else { None }
+            };
+            let found = warnings(all, read_variable);
             assert!(found.starts_with(alias.variable), "{}: {found}", alias.variable);
         }
         assert_eq!(warnings("", |name| (name == "PORT").then(|| "1".into())), "");

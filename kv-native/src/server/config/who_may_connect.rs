@@ -114,25 +114,25 @@ pub struct Access {
 }
 
 impl AccessArgs {
-    /// Decides who may use a node that links to the nodes at `others`. `is_from_alias` means that these
+    /// Decides who may use a node that links to the nodes at `node_addresses`. `is_from_alias` means that these
     /// addresses come from a variable of another program, whose documented use must keep working.
     pub(super) fn resolved(
         &self,
-        others: &[&Address],
+        node_addresses: &[&Address],
         is_from_alias: bool,
     ) -> Result<Access, Misuse> {
-        let (default, warning) = self.default_reach(others, is_from_alias)?;
+        let (default_reach, warning) = self.default_reach(node_addresses, is_from_alias)?;
 
         // An alias may list only this node, under its address in a container's network, such as 10.0.0.2. That is an
-        // address of this machine, so `default` is `Loopback`. But nodes that are added later will come from the same
+        // address of this machine, so the default is `Loopback`. But nodes that are added later will come from the same
         // private network, and must be able to link. `Reach::of` looks only at the range of the address.
         let is_private = |address: &&Address| {
             address.host.parse().is_ok_and(|ip| Reach::of(ip) == Reach::Private)
         };
-        let links_from = if is_from_alias && others.iter().any(is_private) {
-            default.max(Reach::Private)
+        let links_from = if is_from_alias && node_addresses.iter().any(is_private) {
+            default_reach.max(Reach::Private)
         } else {
-            default
+            default_reach
         };
 
         let has_open_links = self.secret_file.is_none() && links_from > Reach::Loopback;
@@ -143,7 +143,11 @@ impl AccessArgs {
         }
 
         Ok(Access {
-            plain_from: self.clients.plain_http_from.clone().unwrap_or_else(|| default.into()),
+            plain_from: self
+                .clients
+                .plain_http_from
+                .clone()
+                .unwrap_or_else(|| default_reach.into()),
             links_from,
             files: SecurityFiles {
                 secret: self.secret_file.clone(),
@@ -160,7 +164,7 @@ impl AccessArgs {
     /// other machines.
     fn default_reach(
         &self,
-        others: &[&Address],
+        node_addresses: &[&Address],
         is_from_alias: bool,
     ) -> Result<(Reach, Option<&'static str>), Misuse> {
         if self.insecure {
@@ -172,7 +176,7 @@ impl AccessArgs {
             return Ok((Reach::Loopback, None));
         }
 
-        let furthest = others
+        let furthest = node_addresses
             .iter()
             .map(|address| (Reach::of_host(&address.host), *address))
             .max_by_key(|(reach, _)| *reach);
@@ -199,17 +203,17 @@ fn host_name(text: &str) -> Result<String, &'static str> {
 
 /// Parses an entry of `--allow-origin` into the form in which browsers send it.
 fn origin(text: &str) -> Result<String, &'static str> {
+    const ADVICE: &str =
+        "write http:// or https:// and a host, with any port, but without a path or wildcard";
+
     let text = text.trim().trim_end_matches('/').to_ascii_lowercase();
     let (host, usual_port) = match text.split_once("://") {
         Some(("http", host)) => (host, ":80"),
         Some(("https", host)) => (host, ":443"),
-        // The empty host makes the check below refuse any other scheme.
-        _ => ("", ""),
+        _ => return Err(ADVICE),
     };
     if host.is_empty() || host.contains(['/', '*', '?', '#', '@', ' ']) {
-        return Err(
-            "write http:// or https:// and a host, with any port, but without a path or wildcard",
-        );
+        return Err(ADVICE);
     }
     // Browsers leave out the usual port of the scheme.
     Ok(text.strip_suffix(usual_port).unwrap_or(&text).to_owned())
@@ -243,7 +247,7 @@ mod tests {
         let private = "10.0.0.1:1";
         let public = "203.0.113.1:1";
         let name = "db1:1";
-        for (args, others, is_from_alias, expected) in [
+        for (args, node_addresses, is_from_alias, expected) in [
             (&none, &[][..], false, Some(Reach::Loopback)),
             (&none, &[own, "localhost:2"], false, Some(Reach::Loopback)),
             (&none, &[own, private], false, None),
@@ -261,11 +265,11 @@ mod tests {
             (&image, &[name], false, None),
             (&image_with_secret, &[name], false, Some(Reach::Private)),
         ] {
-            let others: Vec<Address> =
-                others.iter().map(|text| Address::parse(text).unwrap()).collect();
-            let access = args.resolved(&others.iter().collect::<Vec<_>>(), is_from_alias);
+            let node_addresses: Vec<Address> =
+                node_addresses.iter().map(|text| Address::parse(text).unwrap()).collect();
+            let access = args.resolved(&node_addresses.iter().collect::<Vec<_>>(), is_from_alias);
             let reach = access.as_ref().ok().map(|access| access.plain_from.reach());
-            assert_eq!(reach, expected, "{args:?} {others:?} {is_from_alias}");
+            assert_eq!(reach, expected, "{args:?} {node_addresses:?} {is_from_alias}");
             if let Err(misuse) = access {
                 assert!(misuse.0.contains("--secret-file"), "{misuse}");
             }

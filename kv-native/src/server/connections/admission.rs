@@ -16,7 +16,7 @@ use axum::http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderValue, StatusCode, Version};
 use axum::response::Response;
 
-use super::answer::{self, Open};
+use super::answer::{self, RequestGuards};
 use super::request::RequestBody;
 use super::streams::{Lasting, UnsentRefusal};
 use super::{Connection, Peer};
@@ -25,7 +25,7 @@ use crate::server::link::LINK;
 
 /// With HTTP/1, an answer of up to this size needs no reserved memory, because the memory that is counted for each
 /// connection covers it. HTTP/1 takes no further request while more bytes than this wait, so answers cannot pile up.
-const SMALL_BYTES: u64 = 16 << 10;
+const SMALL_ANSWER_BYTES: u64 = 16 << 10;
 
 /// A client that is turned away from a nearly full process should return after this many seconds, plus a part of
 /// [`RETRY_SPREAD_S`].
@@ -39,15 +39,15 @@ const NO_SLOT: &str = "this client has as many open requests as it may (--max-co
 pub(crate) struct Prepaid(pub(crate) Reservation);
 
 /// Passes a request to its handler, `next`, if the limits allow it. The handler finds the [`Reservation`] among the
-/// request's extensions. For a refused request, `busy` makes an answer from the reason.
+/// request's extensions. For a refused request, `busy_answer` makes an answer from the reason.
 ///
 /// The caller must not replace the body of the result, because the limits count that body.
-pub(crate) async fn admit<F: Future<Output = Response>>(
+pub(crate) async fn admit<Responding: Future<Output = Response>>(
     peer: &Peer,
     claim: Claim,
     request: Request,
-    busy: impl Fn(&str) -> Response,
-    next: impl FnOnce(Request) -> F,
+    busy_answer: impl Fn(&str) -> Response,
+    next: impl FnOnce(Request) -> Responding,
 ) -> Response {
     let all = &peer.connection.all;
     let version = request.version();
@@ -64,11 +64,11 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
     let lasting = if is_lasting { Lasting::on(&peer.connection, &claim.client) } else { None };
     let lacks_stream = is_lasting && lasting.is_none();
 
-    let slot = if is_link || lacks_stream { None } else { all.limits.slot(&claim) };
+    let slot = if is_link || lacks_stream { None } else { all.limits.try_take_slot(&claim) };
     let is_admitted = is_link || slot.is_some();
-    // `active` counts the request as open on its connection until it is dropped. `is_known` says that the sender may
-    // use this process.
-    let active = peer.connection.begin(claim.is_known && is_admitted);
+    let may_use_process = claim.is_known && is_admitted;
+    // The request counts as open on its connection until `active` is dropped.
+    let active = peer.connection.begin(may_use_process);
 
     // The body is read only into reserved memory.
     let (mut head, mut body) = request.into_parts();
@@ -86,7 +86,7 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
         head.extensions.insert(reservation.clone());
         next(Request::from_parts(head, body)).await
     } else {
-        busy(NO_SLOT)
+        busy_answer(NO_SLOT)
     };
     if is_http_1 && !is_link {
         ask_to_close_if_full(&peer.connection, &mut response);
@@ -96,34 +96,32 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
 
     // The answer takes over the request's reservation. But if the body is still arriving, as in a stream in both
     // directions, the body keeps that reservation, and the answer gets an empty one.
-    let reservation = if reservation.is_receiving() { reservation.part(0) } else { reservation };
-    // `open` bundles the guards of the request. The answer carries them, and drops them once it has left.
-    let open = || Arc::new(Open::Admitted { active, _slot: slot, _lasting: lasting });
+    let reservation = if reservation.is_receiving() { reservation.separate() } else { reservation };
+    // The answer carries the guards, and drops them once it has left.
+    let guards = || Arc::new(RequestGuards::Admitted { active, _slot: slot, _lasting: lasting });
     if let Some(bytes) = response.body().size_hint().exact() {
-        if bytes <= SMALL_BYTES && is_http_1 {
+        if bytes <= SMALL_ANSWER_BYTES && is_http_1 {
             return response;
         }
         if bytes == 0 {
-            return answer::send_head(response, open());
+            return answer::send_head(response, guards());
         }
 
         // A read is refused if there is no memory for its answer. A read of values passes, because it has reserved that
         // memory before loading them. A write has already happened, so its outcome is never withheld.
-        if only_reads
-            && claim.class != Class::Control
-            && let Err(shortage) = make_room_for_answer(&reservation, bytes)
-        {
+        let may_be_refused = only_reads && claim.class != Class::Control;
+        if may_be_refused && let Err(shortage) = make_room_for_answer(&reservation, bytes) {
             reservation.count_refusal();
-            return refuse(peer, version, busy(shortage.message()));
+            return refuse(peer, version, busy_answer(shortage.message()));
         }
         reservation.resize(bytes);
     }
 
-    if peer.connection.is_socket.load(Relaxed) {
+    if peer.connection.is_web_socket.load(Relaxed) {
         // A WebSocket turns the body into messages, and counts their memory for the same client.
         response.extensions_mut().insert(reservation.clone());
     }
-    answer::send(response, reservation, open())
+    answer::send(response, reservation, guards())
 }
 
 /// Grows a reservation to the size of an answer, or as far as one request may.
@@ -141,25 +139,25 @@ fn make_room_for_answer(reservation: &Reservation, bytes: u64) -> Result<(), Sho
 /// all but a few lose their body. Headers are not subject to flow control.
 pub(crate) fn refuse(peer: &Peer, version: Version, mut response: Response) -> Response {
     // HTTP/1 and WebSockets take no further requests while answers wait.
-    if version < Version::HTTP_2 || peer.connection.is_socket.load(Relaxed) {
+    if version < Version::HTTP_2 || peer.connection.is_web_socket.load(Relaxed) {
         // The headers have arrived, so the connection's deadline for them ends.
         peer.connection.note_complete_arrival();
         return response;
     }
 
     let (refusal, may_have_body) = UnsentRefusal::on(&peer.connection);
-    let open = Arc::new(Open::Refused(refusal));
+    let guards = Arc::new(RequestGuards::Refused(refusal));
     if response.body().is_end_stream() {
-        return answer::send_head(response, open);
+        return answer::send_head(response, guards);
     }
     if may_have_body {
-        return answer::send(response, Reservation::own(&peer.connection.all.limits), open);
+        return answer::send(response, Reservation::own(&peer.connection.all.limits), guards);
     }
 
     for name in [CONTENT_TYPE, CONTENT_LENGTH] {
         response.headers_mut().remove(name);
     }
-    answer::send_head(response.map(|_| Body::empty()), open)
+    answer::send_head(response.map(|_| Body::empty()), guards)
 }
 
 /// Tells a client of HTTP/1 to close its connection if there is no room to keep it.

@@ -38,7 +38,7 @@ pub(crate) struct TimeoutNotice(pub(crate) fn() -> Bytes);
 
 /// What a request keeps until its answer has left. The fields whose names begin with `_` are only held: dropping them
 /// frees the request's places.
-pub(super) enum Open {
+pub(super) enum RequestGuards {
     /// `active` keeps the connection from counting as idle. Only a call that may stay open for any time has `_lasting`.
     Admitted { active: ActiveRequest, _slot: Permit, _lasting: Option<Lasting> },
     /// The request got no slot, and its answer says so.
@@ -51,7 +51,7 @@ pub(super) struct Sending {
     /// Gone once the HTTP library has dropped the body, or from the start if the response has none.
     answer: Weak<Mutex<Answer>>,
     /// Gone once the library has dropped the body and all slices.
-    open: Weak<Open>,
+    guards: Weak<RequestGuards>,
     /// When the body was found to be finished or dropped. From then on, only slices in the HTTP library are left.
     ended_at: Option<u64>,
 }
@@ -61,8 +61,7 @@ pub(super) struct Sending {
 struct Answer {
     /// `None` once the answer was ended early.
     body: Option<Body>,
-    /// The rest of the current frame.
-    rest: Bytes,
+    frame_rest: Bytes,
     reservation: Reservation,
     /// Since when the answer has waited for the client to read; `None` while the body has nothing to send.
     unread_since: Option<u64>,
@@ -72,43 +71,48 @@ struct Answer {
 /// The body that the HTTP library polls. It hands out the answer in [`Slice`]s.
 struct AnswerBody {
     answer: Arc<Mutex<Answer>>,
-    open: Arc<Open>,
+    guards: Arc<RequestGuards>,
 }
 
 /// Bytes that the HTTP library has not sent yet. While they exist, their request counts as open.
 struct Slice {
     bytes: Bytes,
-    _open: Arc<Open>,
+    _guards: Arc<RequestGuards>,
 }
 
 /// Makes a response count towards the limits while it is sent.
-pub(super) fn send(mut response: Response, reservation: Reservation, open: Arc<Open>) -> Response {
+pub(super) fn send(
+    mut response: Response,
+    reservation: Reservation,
+    guards: Arc<RequestGuards>,
+) -> Response {
     let answer = Arc::new(Mutex::new(Answer {
         body: Some(std::mem::take(response.body_mut())),
-        rest: Bytes::new(),
+        frame_rest: Bytes::new(),
         reservation,
-        unread_since: Some(open.connection().all.now()),
+        unread_since: Some(guards.connection().all.now()),
         timeout_notice: response.extensions_mut().remove(),
     }));
-    Sending::begin(Arc::downgrade(&answer), &open);
-    response.map(|_| Body::new(AnswerBody { answer, open }))
+    Sending::begin(Arc::downgrade(&answer), &guards);
+    response.map(|_| Body::new(AnswerBody { answer, guards }))
 }
 
 /// Like [`send`], for a response of HTTP/2 without a body.
 ///
 /// Without a body, there is no slice to keep the request open. So the value of `Content-Length` is made a slice: the
-/// HTTP library drops it, and `open` with it, once the headers have left.
-pub(super) fn send_head(mut response: Response, open: Arc<Open>) -> Response {
-    Sending::begin(Weak::new(), &open);
+/// HTTP library drops it, and `guards` with it, once the headers have left.
+pub(super) fn send_head(mut response: Response, guards: Arc<RequestGuards>) -> Response {
+    Sending::begin(Weak::new(), &guards);
 
     let length = response.headers().get(CONTENT_LENGTH).map_or(&b"0"[..], HeaderValue::as_bytes);
-    let holder = Bytes::from_owner(Slice { bytes: Bytes::copy_from_slice(length), _open: open });
+    let holder =
+        Bytes::from_owner(Slice { bytes: Bytes::copy_from_slice(length), _guards: guards });
     let value = HeaderValue::from_maybe_shared(holder).expect("it was a valid value before");
     response.headers_mut().insert(CONTENT_LENGTH, value);
     response
 }
 
-impl Open {
+impl RequestGuards {
     fn connection(&self) -> &Connection {
         match self {
             Self::Admitted { active, .. } => &active.0,
@@ -118,22 +122,22 @@ impl Open {
 }
 
 impl Sending {
-    fn begin(answer: Weak<Mutex<Answer>>, open: &Arc<Open>) {
-        let sending = Self { answer, open: Arc::downgrade(open), ended_at: None };
-        lock(&open.connection().activity.answers).push(sending);
+    fn begin(answer: Weak<Mutex<Answer>>, guards: &Arc<RequestGuards>) {
+        let sending = Self { answer, guards: Arc::downgrade(guards), ended_at: None };
+        lock(&guards.connection().activity.answers).push(sending);
     }
 
     /// Ends an answer that is not read, and later closes its connection. Returns false once everything has left, so
     /// that the answer need not be watched any more.
     pub(super) fn keep_deadlines(&mut self) -> bool {
-        let Some(open) = self.open.upgrade() else { return false };
-        let Connection { all, activity, address, .. } = open.connection();
+        let Some(guards) = self.guards.upgrade() else { return false };
+        let Connection { all, activity, address, .. } = guards.connection();
         let is_overdue = |since| all.is_overdue(since, READ_WAIT);
 
         let answer = self.answer.upgrade();
         let has_ended = answer.as_ref().is_none_or(|answer| {
             let mut answer = lock(answer);
-            answer.end_if(is_overdue);
+            answer.end_if_unread(is_overdue);
             answer.body.is_none()
         });
         if has_ended && self.ended_at.is_none() {
@@ -142,7 +146,7 @@ impl Sending {
 
         if self.ended_at.is_some_and(is_overdue) {
             let was_open = activity.close();
-            // If the answer still exists, `end_if` has ended it, and has counted the slow client already.
+            // If the answer still exists, `end_if_unread` has ended it, and has counted the slow client already.
             if was_open && answer.is_none() {
                 all.limits.refusals.count(Cause::SlowDownload, address);
             }
@@ -153,17 +157,18 @@ impl Sending {
 
 impl Answer {
     /// Ends the answer if the client has left it unread since a time that `is_overdue`.
-    fn end_if(&mut self, is_overdue: impl Fn(u64) -> bool) {
-        if !self.unread_since.is_some_and(is_overdue) || self.body.is_none() {
+    fn end_if_unread(&mut self, is_overdue: impl Fn(u64) -> bool) {
+        let has_ended = self.body.is_none();
+        if !self.unread_since.is_some_and(is_overdue) || has_ended {
             return;
         }
         self.body = None;
 
         // A notice in the middle of a frame would corrupt the stream.
-        if !self.rest.is_empty() {
+        if !self.frame_rest.is_empty() {
             self.timeout_notice = None;
         }
-        self.rest = Bytes::new();
+        self.frame_rest = Bytes::new();
 
         self.reservation.resize(0);
         let refusals = &self.reservation.limits().refusals;
@@ -175,24 +180,24 @@ impl Answer {
         &mut self,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        if self.rest.is_empty() {
+        if self.frame_rest.is_empty() {
             let Some(body) = &mut self.body else { return Poll::Ready(Some(self.last_frame())) };
             match Pin::new(body).poll_frame(context) {
                 Poll::Ready(Some(Ok(frame))) if frame.is_data() => {
-                    self.rest = frame.into_data().unwrap_or_default();
+                    self.frame_rest = frame.into_data().unwrap_or_default();
                 }
                 other => return other,
             }
             // The values from which the frame was encoded are gone now, so only the frame still needs memory.
-            self.reservation.resize(self.rest.len() as u64);
+            self.reservation.resize(self.frame_rest.len() as u64);
         }
 
-        let length = self.rest.len().min(SLICE_BYTES);
-        let slice = Bytes::copy_from_slice(&self.rest[..length]);
-        self.rest.advance(slice.len());
-        if self.rest.is_empty() {
+        let length = self.frame_rest.len().min(SLICE_BYTES);
+        let slice = Bytes::copy_from_slice(&self.frame_rest[..length]);
+        self.frame_rest.advance(slice.len());
+        if self.frame_rest.is_empty() {
             // An empty rest would still keep the frame's memory.
-            self.rest = Bytes::new();
+            self.frame_rest = Bytes::new();
             self.reservation.resize(0);
         }
         Poll::Ready(Some(Ok(Frame::data(slice))))
@@ -222,21 +227,22 @@ impl HttpBody for AnswerBody {
         // The library polls again only when it has room, so the client's time to read starts with each slice. If the
         // body has nothing ready, the client is not to blame for the wait.
         answer.unread_since =
-            if polled.is_ready() { Some(self.open.connection().all.now()) } else { None };
+            if polled.is_ready() { Some(self.guards.connection().all.now()) } else { None };
 
-        let owned = |bytes| Bytes::from_owner(Slice { bytes, _open: Arc::clone(&self.open) });
-        polled.map_ok(|frame| frame.map_data(owned))
+        let with_guards =
+            |bytes| Bytes::from_owner(Slice { bytes, _guards: Arc::clone(&self.guards) });
+        polled.map_ok(|frame| frame.map_data(with_guards))
     }
 
     fn is_end_stream(&self) -> bool {
         let answer = lock(&self.answer);
-        answer.rest.is_empty() && answer.body.as_ref().is_some_and(Body::is_end_stream)
+        answer.frame_rest.is_empty() && answer.body.as_ref().is_some_and(Body::is_end_stream)
     }
 
     fn size_hint(&self) -> SizeHint {
         let answer = lock(&self.answer);
         match answer.body.as_ref().and_then(|body| body.size_hint().exact()) {
-            Some(bytes) => SizeHint::with_exact(bytes + answer.rest.len() as u64),
+            Some(bytes) => SizeHint::with_exact(bytes + answer.frame_rest.len() as u64),
             None => SizeHint::new(),
         }
     }
@@ -264,14 +270,14 @@ mod tests {
         let frames = stream::repeat(Ok::<_, std::fmt::Error>(Bytes::from(vec![0; frame_bytes])));
         let mut answer = Answer {
             body: Some(Body::from_stream(frames)),
-            rest: Bytes::new(),
+            frame_rest: Bytes::new(),
             reservation: Reservation::own(&limits),
             unread_since: Some(1),
             timeout_notice: Some(TimeoutNotice(|| "goodbye".into())),
         };
         let context = &mut Context::from_waker(Waker::noop());
         assert!(answer.poll_next(context).is_ready());
-        answer.end_if(|_| true);
+        answer.end_if_unread(|_| true);
         assert_eq!((limits.reserved_bytes(), limits.refusals.counts()["slow_download"]), (0, 1));
         let next = || match answer.poll_next(context) {
             Poll::Ready(frame) => frame,

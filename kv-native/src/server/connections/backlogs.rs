@@ -20,7 +20,7 @@ use futures_util::stream::Fuse;
 use futures_util::{Stream, StreamExt};
 use kv_core::cluster::health::NearLimit;
 
-use crate::server::limits::Reservation;
+use crate::server::limits::{Reservation, Shortage};
 use crate::server::mutex::lock;
 
 /// How many bytes are read from the socket before the backlogs are filled.
@@ -30,7 +30,7 @@ use crate::server::mutex::lock;
 const CHUNK_BYTES: usize = 20 << 10;
 
 /// One backlog stops growing at the memory budget divided by this number. The rest stays in the HTTP library.
-const BUDGET_SHARE: u64 = 256;
+const BUDGET_DIVISOR: u64 = 256;
 
 /// The most bytes that a handler gets at once. Every request may use this much without reserving memory.
 const PIECE_BYTES: usize = 4 << 10;
@@ -40,7 +40,7 @@ const PIECE_BYTES: usize = 4 << 10;
 pub(super) struct Backlogs {
     streams: Mutex<Vec<Weak<Mutex<Backlog>>>>,
     /// How many bytes of the current chunk have been read.
-    read: AtomicUsize,
+    read_of_chunk: AtomicUsize,
 }
 
 /// What has arrived in one stream, and its handler has not read.
@@ -51,7 +51,7 @@ struct Backlog {
     /// The rest of the body, which is still in the HTTP library.
     rest: Fuse<BodyDataStream>,
     /// Wakes the handler that reads the stream.
-    handler: Waker,
+    handler_waker: Waker,
     memory: Reservation,
 }
 
@@ -65,7 +65,7 @@ impl Backlogs {
             bytes: VecDeque::new(),
             error: None,
             rest: body.into_data_stream().fuse(),
-            handler: Waker::noop().clone(),
+            handler_waker: Waker::noop().clone(),
             memory,
         }));
         lock(&self.streams).push(Arc::downgrade(&backlog));
@@ -74,27 +74,21 @@ impl Backlogs {
 
     /// How many more bytes may be read from the socket.
     pub(super) fn rest_of_chunk(&self) -> usize {
-        CHUNK_BYTES.saturating_sub(self.read.load(Relaxed))
+        CHUNK_BYTES.saturating_sub(self.read_of_chunk.load(Relaxed))
     }
 
     pub(super) fn note_read(&self, bytes: usize) {
-        self.read.fetch_add(bytes, Relaxed);
+        self.read_of_chunk.fetch_add(bytes, Relaxed);
     }
 
-    /// If the current chunk is used up, fills the backlogs, begins the next chunk, and returns true.
-    pub(super) fn next_chunk(&self) -> bool {
-        if self.rest_of_chunk() > 0 {
-            return false;
-        }
-
-        // Fill the backlogs, and forget those of streams that have ended.
+    /// Fills the backlogs, forgets those of streams that have ended, and allows a further chunk to be read.
+    pub(super) fn begin_next_chunk(&self) {
         lock(&self.streams).retain(|stream| {
             let Some(backlog) = stream.upgrade() else { return false };
             lock(&backlog).fill();
             true
         });
-        self.read.store(0, Relaxed);
-        true
+        self.read_of_chunk.store(0, Relaxed);
     }
 }
 
@@ -105,10 +99,13 @@ impl Backlog {
     /// needs no further wake-up: the library woke the handler when that data arrived.
     fn fill(&mut self) {
         let limits = self.memory.limits();
-        let bytes_max = limits.budget.bytes() / BUDGET_SHARE;
-        let context = &mut Context::from_waker(&self.handler);
+        let bytes_max = limits.budget.bytes() / BUDGET_DIVISOR;
+        let context = &mut Context::from_waker(&self.handler_waker);
 
-        while self.error.is_none() && (self.bytes.len() as u64) < bytes_max && self.try_reserve() {
+        while self.error.is_none() && (self.bytes.len() as u64) < bytes_max {
+            if self.reserve_growth().is_err() {
+                break;
+            }
             match self.rest.poll_next_unpin(context) {
                 Poll::Ready(Some(Ok(data))) => self.bytes.extend(&data[..]),
                 Poll::Ready(Some(Err(error))) => self.error = Some(error),
@@ -122,10 +119,10 @@ impl Backlog {
         }
     }
 
-    /// Reserves the memory that the backlog has grown by. Returns false if the budget does not have that much left.
-    fn try_reserve(&self) -> bool {
+    /// Reserves the memory that the backlog has grown by.
+    fn reserve_growth(&self) -> Result<(), Shortage> {
         let missing = (self.bytes.capacity() as u64).saturating_sub(self.memory.bytes());
-        self.memory.try_grow(missing).is_ok()
+        self.memory.try_grow(missing)
     }
 }
 
@@ -133,8 +130,8 @@ impl Stream for Reader {
     type Item = Result<Bytes, axum::Error>;
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let Backlog { bytes, error, rest, handler, memory } = &mut *lock(&self.0);
-        handler.clone_from(context.waker());
+        let Backlog { bytes, error, rest, handler_waker, memory } = &mut *lock(&self.0);
+        handler_waker.clone_from(context.waker());
 
         if bytes.is_empty() {
             // The backlog is used up, so its memory goes back to the budget.

@@ -13,7 +13,7 @@ use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The most bytes that are kept back.
-const BYTES_MAX: usize = 16 << 10;
+const UNSENT_BYTES_MAX: usize = 16 << 10;
 
 /// A socket that can say whether it carries HTTP/2, where many requests share one connection.
 pub(super) trait Multiplexed {
@@ -28,12 +28,12 @@ pub(super) struct Gathering<S> {
     unsent: BytesMut,
     /// Whether bytes were kept back since the last flush of the socket. `unsent` may be empty by now, if its bytes were
     /// written but not flushed.
-    is_dirty: bool,
+    needs_flush: bool,
 }
 
 impl<S: AsyncWrite + Unpin> Gathering<S> {
     pub(super) fn new(socket: S) -> Self {
-        Self { socket, unsent: BytesMut::new(), is_dirty: false }
+        Self { socket, unsent: BytesMut::new(), needs_flush: false }
     }
 
     /// Writes all bytes that were kept back.
@@ -53,7 +53,7 @@ impl<S: AsyncWrite + Unpin> Gathering<S> {
     fn poll_send_and_flush(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.poll_send(context))?;
         ready!(Pin::new(&mut self.socket).poll_flush(context))?;
-        self.is_dirty = false;
+        self.needs_flush = false;
         Poll::Ready(Ok(()))
     }
 }
@@ -64,7 +64,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Gathering<S> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.is_dirty {
+        if self.needs_flush {
             // `?` passes an error on, and `let _` ignores `Pending`: a send that cannot finish must not hold up the
             // read. The task is woken once the peer takes more.
             let _ = self.poll_send_and_flush(context)?;
@@ -88,12 +88,13 @@ impl<S: AsyncWrite + Multiplexed + Unpin> AsyncWrite for Gathering<S> {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let bytes: usize = slices.iter().map(|slice| slice.len()).sum();
-        if BYTES_MAX < self.unsent.len() + bytes {
+        if UNSENT_BYTES_MAX < self.unsent.len() + bytes {
             ready!(self.poll_send(context))?;
         }
 
         // Large writes, and all writes of HTTP/1, go straight to the socket, after any bytes that were kept back.
-        if BYTES_MAX / 2 < bytes || !self.socket.is_http_2() {
+        let is_large = UNSENT_BYTES_MAX / 2 < bytes;
+        if is_large || !self.socket.is_http_2() {
             ready!(self.poll_send(context))?;
             return Pin::new(&mut self.socket).poll_write_vectored(context, slices);
         }
@@ -102,7 +103,7 @@ impl<S: AsyncWrite + Multiplexed + Unpin> AsyncWrite for Gathering<S> {
         if self.unsent.is_empty() {
             context.waker().wake_by_ref();
         }
-        self.is_dirty = true;
+        self.needs_flush = true;
         for slice in slices {
             self.unsent.extend_from_slice(slice);
         }
@@ -141,14 +142,14 @@ mod tests {
     }
 
     fn arrived(peer: &mut DuplexStream) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(2 * BYTES_MAX);
+        let mut bytes = Vec::with_capacity(2 * UNSENT_BYTES_MAX);
         let _ = peer.read_buf(&mut bytes).now_or_never();
         bytes
     }
 
     #[tokio::test]
     async fn small_writes_leave_together_at_the_next_read() {
-        let (socket, mut peer) = duplex(2 * BYTES_MAX);
+        let (socket, mut peer) = duplex(2 * UNSENT_BYTES_MAX);
         let mut socket = Gathering::new(socket);
         for part in ["a", "b"] {
             socket.write_all(part.as_bytes()).await.unwrap();
@@ -161,9 +162,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_large_write_and_the_end_come_after_the_small_ones() {
-        let (socket, mut peer) = duplex(2 * BYTES_MAX);
+        let (socket, mut peer) = duplex(2 * UNSENT_BYTES_MAX);
         let mut socket = Gathering::new(socket);
-        let parts = [vec![1], vec![2; BYTES_MAX], vec![3]];
+        let parts = [vec![1], vec![2; UNSENT_BYTES_MAX], vec![3]];
         for part in &parts {
             socket.write_all(part).await.unwrap();
         }

@@ -35,13 +35,13 @@ pub(super) const RATE_MIN: u64 = 16 << 10;
 
 /// The most room that a body of known length reserves before its first byte, in bytes. The rest of the body gets room
 /// as it arrives, because a longer body is usually a list, whose handler frees memory as it proceeds.
-const AT_ONCE_MAX: u64 = 9 << 20;
+const FIRST_ROOM_BYTES_MAX: u64 = 9 << 20;
 
 /// The longest body of a caller who lacks a required token, in bytes. Any login fits.
 const OUTSIDER_BYTES_MAX: u64 = 64 << 10;
 
 /// How much of an unread body is drained, in bytes.
-const DRAINED_MAX: usize = 96 << 20;
+const DRAINED_BYTES_MAX: usize = 96 << 20;
 
 /// The length of the prefix of a gRPC message: a flag, and four bytes of length.
 const PREFIX_BYTES: u8 = 5;
@@ -58,23 +58,21 @@ pub(super) struct RequestBody {
     grpc: Option<GrpcMessages>,
     /// Whether more of the body is on its way, so that it must be drained if it is dropped. A client that sends
     /// `Expect: 100-continue` waits for permission, which the first poll gives.
-    is_coming: bool,
+    is_more_coming: bool,
     /// Whether the body has been polled.
     has_begun: bool,
     /// For how many more bytes there is room.
     room: u64,
     /// For how many more bytes room may still be reserved. Only callers who lack a required token have a limit.
     reservable_bytes: u64,
-    /// The wait for memory, if one is in progress.
-    reserving: Option<Reserving>,
+    memory_wait: Option<MemoryWait>,
     /// How much longer the client may pause.
     pause_left: Duration,
     /// When the current pause becomes too long; `None` while data arrives.
     deadline: Option<Pin<Box<Sleep>>>,
 }
 
-/// A wait for memory.
-struct Reserving {
+struct MemoryWait {
     growth: BoxFuture<'static, Result<(), Shortage>>,
     /// The frame that has arrived, and is passed on once there is room for it.
     frame: Option<Frame<Bytes>>,
@@ -88,7 +86,7 @@ struct GrpcMessages {
     /// How many bytes of that prefix have arrived.
     prefix_bytes: u8,
     /// How many bytes of the current message are still to come.
-    left: u64,
+    message_bytes_left: u64,
 }
 
 /// Why this process stopped reading the body of a request; `None` if the peer or the network failed.
@@ -112,19 +110,19 @@ impl RequestBody {
             connection: Arc::clone(connection),
             is_http_1: head.version < Version::HTTP_2,
             grpc: is_grpc(head).then(GrpcMessages::default),
-            is_coming: !head.headers.contains_key(EXPECT),
+            is_more_coming: !head.headers.contains_key(EXPECT),
             has_begun: false,
             room: 0,
             reservable_bytes: if claim.is_known { u64::MAX } else { OUTSIDER_BYTES_MAX },
-            reserving: None,
+            memory_wait: None,
             pause_left: SEND_WAIT.min(connection.all.limits.idle),
             deadline: None,
         }
     }
 
     /// Makes room for this many more bytes. If the memory is not free, a body of HTTP/1 still gets `Ok`, but has
-    /// [`Self::reserving`] set, and must not be read until that wait has ended.
-    fn reserve(&mut self, bytes: u64) -> Result<(), Status> {
+    /// [`Self::memory_wait`] set, and must not be read until that wait has ended.
+    fn make_room(&mut self, bytes: u64) -> Result<(), Status> {
         let Some(reservable_bytes) = self.reservable_bytes.checked_sub(bytes) else {
             self.reservation.count_refusal();
             return Err(Status::out_of_range(format!(
@@ -141,7 +139,7 @@ impl RequestBody {
             Err(Shortage::Busy) if self.is_http_1 => {
                 let reservation = self.reservation.clone();
                 let growth = async move { reservation.grow(memory).await }.boxed();
-                self.reserving = Some(Reserving { growth, frame: None });
+                self.memory_wait = Some(MemoryWait { growth, frame: None });
                 Ok(())
             }
             Err(shortage) => {
@@ -166,10 +164,10 @@ impl RequestBody {
         }
 
         // A body of gRPC also needs room for the rest of the message that has begun.
-        let announced = self.grpc.as_mut().map_or(0, |messages| messages.read(data));
+        let announced = self.grpc.as_mut().map_or(0, |messages| messages.follow(data));
         let needed = bytes + announced;
         if self.room < needed {
-            self.reserve(needed - self.room)?;
+            self.make_room(needed - self.room)?;
         }
         self.room -= bytes;
         Ok(())
@@ -177,11 +175,7 @@ impl RequestBody {
 
     /// Whether the body is a stream that has sent only whole messages so far. Its client may then pause for any time.
     fn is_between_messages(&self) -> bool {
-        self.reservation.is_stream()
-            && self
-                .grpc
-                .as_ref()
-                .is_some_and(|messages| messages.left == 0 && messages.prefix_bytes == 0)
+        self.reservation.is_stream() && self.grpc.as_ref().is_some_and(GrpcMessages::are_complete)
     }
 
     /// Completes with the error for the client once it has paused for too long.
@@ -191,7 +185,7 @@ impl RequestBody {
         ready!(deadline.poll_unpin(context));
 
         // The client is too slow, so the rest of its body is not drained.
-        self.is_coming = false;
+        self.is_more_coming = false;
         self.connection.all.limits.refusals.count(Cause::SlowUpload, self.reservation.client());
         Poll::Ready(Status::deadline_exceeded(format!(
             "the request body has paused for too long, or arrives with less than {} KiB per second; nothing was changed. Send the request again",
@@ -207,41 +201,41 @@ impl RequestBody {
         if !self.has_begun {
             self.has_begun = true;
             if let Some(bytes) = self.inner.size_hint().exact() {
-                self.reserve(bytes.min(AT_ONCE_MAX)).map_err(axum::Error::new)?;
+                self.make_room(bytes.min(FIRST_ROOM_BYTES_MAX)).map_err(axum::Error::new)?;
             }
         }
 
         loop {
             // Nothing more is read while the body waits for memory.
-            if let Some(reserving) = &mut self.reserving {
-                let reserved = ready!(reserving.growth.poll_unpin(context));
-                let frame = reserving.frame.take();
-                self.reserving = None;
+            if let Some(memory_wait) = &mut self.memory_wait {
+                let reserved = ready!(memory_wait.growth.poll_unpin(context));
+                let frame = memory_wait.frame.take();
+                self.memory_wait = None;
                 reserved.map_err(|shortage| axum::Error::new(no_room(shortage)))?;
                 if let Some(frame) = frame {
                     return Poll::Ready(Some(Ok(frame)));
                 }
             }
 
-            self.is_coming = true;
+            self.is_more_coming = true;
             let frame = match Pin::new(&mut self.inner).poll_frame(context) {
                 Poll::Ready(Some(Ok(frame))) => frame,
                 Poll::Ready(end) => {
-                    self.is_coming = false;
+                    self.is_more_coming = false;
                     return Poll::Ready(end);
                 }
                 Poll::Pending if self.is_between_messages() => return Poll::Pending,
                 Poll::Pending => {
-                    let late = ready!(self.poll_deadline(context));
-                    return Poll::Ready(Some(Err(axum::Error::new(late))));
+                    let too_slow = ready!(self.poll_deadline(context));
+                    return Poll::Ready(Some(Err(axum::Error::new(too_slow))));
                 }
             };
 
             if let Some(data) = frame.data_ref() {
                 self.receive(data).map_err(axum::Error::new)?;
             }
-            match &mut self.reserving {
-                Some(reserving) => reserving.frame = Some(frame),
+            match &mut self.memory_wait {
+                Some(memory_wait) => memory_wait.frame = Some(frame),
                 None => return Poll::Ready(Some(Ok(frame))),
             }
         }
@@ -249,14 +243,21 @@ impl RequestBody {
 }
 
 impl GrpcMessages {
+    /// Whether all messages that have begun have also ended.
+    fn are_complete(&self) -> bool {
+        self.message_bytes_left == 0 && self.prefix_bytes == 0
+    }
+
     /// Follows the messages through the next piece of the body. Returns how many bytes of the last message are still to
     /// come.
-    fn read(&mut self, mut data: &[u8]) -> u64 {
+    fn follow(&mut self, mut data: &[u8]) -> u64 {
         loop {
             // Skip what belongs to the current message.
-            let skipped = self.left.min(data.len() as u64);
-            self.left -= skipped;
-            let [byte, rest @ ..] = &data[skipped as usize..] else { return self.left };
+            let skipped = self.message_bytes_left.min(data.len() as u64);
+            self.message_bytes_left -= skipped;
+            let [byte, rest @ ..] = &data[skipped as usize..] else {
+                return self.message_bytes_left;
+            };
             data = rest;
 
             // The byte after it belongs to the prefix of the next message.
@@ -264,7 +265,7 @@ impl GrpcMessages {
             self.prefix_bytes += 1;
             if self.prefix_bytes == PREFIX_BYTES {
                 // The last four bytes of the prefix are the length.
-                self.left = self.prefix & u64::from(u32::MAX);
+                self.message_bytes_left = self.prefix & u64::from(u32::MAX);
                 self.prefix = 0;
                 self.prefix_bytes = 0;
             }
@@ -299,7 +300,7 @@ impl HttpBody for RequestBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.reserving.is_none() && self.inner.is_end_stream()
+        self.memory_wait.is_none() && self.inner.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
@@ -310,13 +311,13 @@ impl HttpBody for RequestBody {
 impl Drop for RequestBody {
     fn drop(&mut self) {
         self.reservation.set_receiving(false);
-        if self.is_http_1 && self.is_coming && !self.inner.is_end_stream() {
+        if self.is_http_1 && self.is_more_coming && !self.inner.is_end_stream() {
             tokio::spawn(drain(std::mem::take(&mut self.inner), Arc::clone(&self.connection)));
         }
     }
 }
 
-/// Reads and discards the rest of a body, up to about `DRAINED_MAX` bytes.
+/// Reads and discards the rest of a body, up to about `DRAINED_BYTES_MAX` bytes.
 ///
 /// After each [`SEND_WAIT`], the draining stops if the connection is idle. A connection is idle once its answer has
 /// been sent, and may then also be closed to make room for another.
@@ -325,7 +326,7 @@ async fn drain(rest: Body, connection: Arc<Connection>) {
         let mut rest = rest.into_data_stream();
         let mut bytes = 0;
         while let Some(data) = rest.next().await
-            && bytes < DRAINED_MAX
+            && bytes < DRAINED_BYTES_MAX
         {
             let Ok(data) = data else {
                 // The client has left. The HTTP library would not notice, so the connection's task is told.
@@ -354,8 +355,8 @@ mod tests {
         let body = b"\0\0\0\0\x02ab\x01\0\x40\0\0abc";
         for size in 1..=body.len() {
             let mut messages = GrpcMessages::default();
-            let left = body.chunks(size).map(|data| messages.read(data)).last();
-            assert_eq!(left, Some((4 << 20) - 3));
+            let message_bytes_left = body.chunks(size).map(|data| messages.follow(data)).last();
+            assert_eq!(message_bytes_left, Some((4 << 20) - 3));
         }
     }
 }

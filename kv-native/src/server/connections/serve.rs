@@ -57,8 +57,8 @@ pub(crate) async fn serve(
     close: Receiver<bool>,
 ) {
     let mut tasks = JoinSet::new();
-    let mut closing = pin!(closed(close.clone()));
-    let mut logged_at = None;
+    let mut closing = pin!(until_closing(close.clone()));
+    let mut failure_logged_at = None;
     let mut accepted = 0_u64;
 
     loop {
@@ -66,7 +66,7 @@ pub(crate) async fn serve(
             () = &mut closing => break,
             // Collect the tasks that have ended, so that the set does not grow.
             Some(_) = tasks.join_next() => {}
-            (stream, address) = accept(&listener, &connections, &mut logged_at) => {
+            (stream, address) = accept(&listener, &connections, &mut failure_logged_at) => {
                 let connections = Arc::clone(&connections);
                 let security = Arc::clone(&security);
                 let handler = Arc::clone(&handler);
@@ -91,16 +91,17 @@ pub(crate) async fn serve(
 
     drop(listener);
     while tasks.join_next().await.is_some() {}
-    // A WebSocket outlives the task of its connection. Each holds a receiver of `sockets`, so wait until none is left.
-    connections.sockets.closed().await;
+    // A WebSocket outlives the task of its connection. Each holds a receiver of `web_sockets`, so wait until none is
+    // left.
+    connections.web_sockets.closed().await;
 }
 
 /// Accepts the next connection. A failure usually means that no file descriptor is free, so an idle connection is
-/// closed before the next attempt. `logged_at` is when a failure was last logged.
+/// closed before the next attempt.
 async fn accept(
     listener: &TcpListener,
     connections: &Connections,
-    logged_at: &mut Option<Instant>,
+    failure_logged_at: &mut Option<Instant>,
 ) -> (TcpStream, SocketAddr) {
     loop {
         match listener.accept().await {
@@ -109,8 +110,8 @@ async fn accept(
             Err(error) if error.kind() == ErrorKind::ConnectionAborted => {}
             Err(error) => {
                 let closed = connections.close_one();
-                if logged_at.is_none_or(|at| LOG_INTERVAL <= at.elapsed()) {
-                    *logged_at = Some(Instant::now());
+                if failure_logged_at.is_none_or(|at| LOG_INTERVAL <= at.elapsed()) {
+                    *failure_logged_at = Some(Instant::now());
                     warn!(
                         closed,
                         "cannot accept a connection: {error}; waiting for another one to close"
@@ -140,7 +141,9 @@ async fn serve_connection(socket: Socket, peer: Peer, handler: Handler, close: R
     builder.http1().max_buf_size(HEAD_BYTES as usize);
     builder
         .http2()
-        .max_concurrent_streams(u32::try_from(connection.all.limits.streams()).unwrap_or(u32::MAX))
+        .max_concurrent_streams(
+            u32::try_from(connection.all.limits.streams_max()).unwrap_or(u32::MAX),
+        )
         .max_header_list_size(HEAD_BYTES)
         .max_send_buf_size(HEAD_BYTES as usize);
 
@@ -149,12 +152,12 @@ async fn serve_connection(socket: Socket, peer: Peer, handler: Handler, close: R
     let mut serving = pin!(builder.serve_connection_with_upgrades(socket, service));
     let result = tokio::select! {
         biased;
-        result = in_chunks(serving.as_mut(), &connection) => result,
+        result = poll_in_chunks(serving.as_mut(), &connection) => result,
         // The client has left in the middle of a body.
         () = connection.abandoned.notified() => return,
-        () = closed(close) => {
+        () = until_closing(close) => {
             serving.as_mut().graceful_shutdown();
-            in_chunks(serving, &connection).await
+            poll_in_chunks(serving, &connection).await
         }
     };
 
@@ -171,23 +174,24 @@ async fn serve_connection(socket: Socket, peer: Peer, handler: Handler, close: R
 ///
 /// With HTTP/2, the socket stops after each [chunk](super::backlogs) of input, so that unread frames cannot pile up in
 /// the HTTP library. This loop then moves those frames into buffers, begins the next chunk, and polls again.
-async fn in_chunks<T>(
+async fn poll_in_chunks<T>(
     mut serving: Pin<&mut (dyn Future<Output = T> + Send)>,
     connection: &Connection,
 ) -> T {
     poll_fn(|context| {
         loop {
             let served = serving.as_mut().poll(context);
-            if served.is_ready() || !connection.backlogs.next_chunk() {
+            if served.is_ready() || connection.backlogs.rest_of_chunk() > 0 {
                 return served;
             }
+            connection.backlogs.begin_next_chunk();
         }
     })
     .await
 }
 
 /// Completes when the server is told to close.
-async fn closed(mut close: Receiver<bool>) {
+async fn until_closing(mut close: Receiver<bool>) {
     // An error means that the sender was dropped, because the process ends.
     let _ = close.wait_for(|closing| *closing).await;
 }

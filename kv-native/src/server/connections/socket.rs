@@ -18,7 +18,7 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use super::gathering::Multiplexed;
 use super::streams::{UnsentRefusal, Unstarted};
-use super::{Connection, Connections};
+use super::{Connection, Connections, NO_TIME};
 use crate::server::limits::{Cause, Client};
 use crate::server::link::{ReadMarker, tune};
 use crate::server::secure::{Channel, ClientCertificate, Reach, Security, Wire};
@@ -57,7 +57,7 @@ pub(super) struct Socket {
     is_http_2: Option<bool>,
     connection: Arc<Connection>,
     /// When the pending write fails, unless something is written before then; `None` while none is pending.
-    stalled: Option<Pin<Box<Sleep>>>,
+    write_deadline: Option<Pin<Box<Sleep>>>,
 }
 
 impl Socket {
@@ -78,25 +78,25 @@ impl Socket {
 
         // Whether the peer uses TLS is known only at the first read, so `Wire` reports it through a callback. That
         // callback stores the answer as the connection's *channel*.
-        let opened = Arc::clone(&connection);
-        let set_channel = move |channel| drop(opened.channel.set(channel));
+        let for_callback = Arc::clone(&connection);
+        let set_channel = move |channel| drop(for_callback.channel.set(channel));
         let stream = ReadMarker { stream, has_read: Arc::clone(&connection.activity.has_read) };
         let wire = Wire::new(stream, address, Arc::clone(security), set_channel);
 
         let peer =
             Peer { address, reach, connection: Arc::clone(&connection), is_foreign_page: false };
-        Some((Self { wire, is_http_2: None, connection, stalled: None }, peer))
+        Some((Self { wire, is_http_2: None, connection, write_deadline: None }, peer))
     }
 
     /// Whether the server wants the connection closed. Also registers the task, to be woken if that happens later.
     fn is_closed(&self, context: &Context<'_>) -> bool {
         self.connection.activity.task.register(context.waker());
-        self.connection.activity.closed.load(Ordering::Relaxed) || self.is_refused()
+        self.connection.activity.closed.load(Ordering::Relaxed) || self.uses_disabled_http_2()
     }
 
     /// Whether the peer speaks HTTP/2 while the process refuses that protocol. A node refuses it while it is removed
     /// from its cluster, so that gRPC clients turn to other nodes.
-    fn is_refused(&self) -> bool {
+    fn uses_disabled_http_2(&self) -> bool {
         self.is_http_2 == Some(true) && self.connection.all.refuses_http_2.load(Ordering::Relaxed)
     }
 
@@ -110,9 +110,9 @@ impl Socket {
         let is_http_2 = *self.is_http_2.get_or_insert_with(|| bytes.starts_with(b"PRI "));
         if is_http_2 {
             backlogs.note_read(bytes.len());
-            // `head_at` is 0 until the first byte of a request's headers arrives.
-        } else if activity.is_idle() && activity.head_at.load(Ordering::Relaxed) == 0 {
-            activity.head_at.store(all.now(), Ordering::Relaxed);
+        } else if activity.is_idle() && activity.headers_began_at.load(Ordering::Relaxed) == NO_TIME
+        {
+            activity.headers_began_at.store(all.now(), Ordering::Relaxed);
         }
     }
 
@@ -123,7 +123,7 @@ impl Socket {
         written: Poll<io::Result<T>>,
     ) -> Poll<io::Result<T>> {
         if written.is_ready() {
-            self.stalled = None;
+            self.write_deadline = None;
             return written;
         }
         if self.is_closed(context) {
@@ -133,19 +133,21 @@ impl Socket {
         // The server ends an answer that the client does not read after about the idle timeout. The socket waits twice
         // as long, so that a client which resumes reading can still learn why its answer has ended.
         let wait = 2 * self.connection.all.limits.idle;
-        let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(wait)));
+        let write_deadline = self.write_deadline.get_or_insert_with(|| Box::pin(sleep(wait)));
 
-        // These refusals have nothing to do with `is_refused`: they are error answers to single requests.
-        let has_refusals = UnsentRefusal::are_many(&self.connection);
+        let has_many_refusals = UnsentRefusal::are_many(&self.connection);
         let soon = Instant::now() + WAIT_WITH_REFUSALS;
-        if has_refusals && soon < stalled.deadline() {
-            stalled.as_mut().reset(soon);
+        if has_many_refusals && soon < write_deadline.deadline() {
+            write_deadline.as_mut().reset(soon);
         }
-        ready!(stalled.as_mut().poll(context));
+        ready!(write_deadline.as_mut().poll(context));
 
         let Connection { activity, all, address, .. } = &*self.connection;
-        if has_refusals && activity.close() {
-            all.limits.refusals.count(Cause::SlowDownload, address);
+        if has_many_refusals {
+            let was_open = activity.close();
+            if was_open {
+                all.limits.refusals.count(Cause::SlowDownload, address);
+            }
         }
         Poll::Ready(Err(ErrorKind::TimedOut.into()))
     }
@@ -169,9 +171,9 @@ impl AsyncRead for Socket {
         }
 
         // HTTP/2 is read in chunks of limited size, so that unread frames cannot pile up in the HTTP library.
-        let chunk = self.connection.backlogs.rest_of_chunk();
-        if chunk == 0 {
-            // No waker is needed: `serve::in_chunks` begins the next chunk, and polls again at once.
+        let rest_of_chunk = self.connection.backlogs.rest_of_chunk();
+        if rest_of_chunk == 0 {
+            // No waker is needed: `serve::poll_in_chunks` begins the next chunk, and polls again at once.
             return Poll::Pending;
         }
         if self.is_http_2() && Unstarted::are_many(&self.connection.all) {
@@ -181,12 +183,12 @@ impl AsyncRead for Socket {
         }
 
         let before = buffer.filled().len();
-        let bytes_max = if self.is_http_2() { chunk as u64 } else { u64::MAX };
+        let bytes_max = if self.is_http_2() { rest_of_chunk as u64 } else { u64::MAX };
         let wire = ready!(self.wire.poll_open(context))?;
         ready!(pin!(wire.take(bytes_max)).poll_read(context, buffer))?;
 
         self.note_arrival(&buffer.filled()[before..]);
-        if self.is_refused() {
+        if self.uses_disabled_http_2() {
             // The bytes are discarded, so that the client does not see the connection succeed, even briefly.
             buffer.set_filled(before);
         }

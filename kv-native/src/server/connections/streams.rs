@@ -3,7 +3,7 @@
 //! Each type here is a guard that counts one call until it is dropped:
 //!
 //! - [`Lasting`]: a call that may never end, such as a watch. Once a connection has reached its
-//!   [limit](crate::server::limits::Limits::streams), the client queues further calls without any error. So lasting
+//!   [limit](crate::server::limits::Limits::streams_max), the client queues further calls without any error. So lasting
 //!   calls are refused earlier, which leaves streams for short ones.
 //! - [`Unstarted`]: a call that has not asked for a *slot* yet. A slot is a place among the open requests, and pays for
 //!   the call's memory. Nothing pays for an unstarted call, so there may be only few.
@@ -41,13 +41,13 @@ pub(super) struct UnsentRefusal(Arc<Connection>);
 
 impl Unstarted {
     pub(super) fn on(connection: &Connection) -> Self {
-        connection.all.unstarted.fetch_add(1, Relaxed);
+        connection.all.unstarted_requests.fetch_add(1, Relaxed);
         Self(Arc::clone(&connection.all))
     }
 
     /// Whether other tasks should run before any connection takes in more streams.
     pub(super) fn are_many(all: &Connections) -> bool {
-        all.limits.streams().min(UNSTARTED_MAX) < all.unstarted.load(Relaxed)
+        all.limits.streams_max().min(UNSTARTED_MAX) < all.unstarted_requests.load(Relaxed)
     }
 }
 
@@ -57,12 +57,14 @@ impl Lasting {
     pub(super) fn on(connection: &Arc<Connection>, client: &Client) -> Option<Self> {
         let limits = &connection.all.limits;
         // If the call is refused, dropping `lasting` takes back the count.
-        let before = connection.activity.lasting.fetch_add(1, Relaxed);
-        let lasting =
-            Self { connection: Arc::clone(connection), share: limits.lasting_stream(client) };
+        let earlier_count = connection.activity.lasting.fetch_add(1, Relaxed);
+        let lasting = Self {
+            connection: Arc::clone(connection),
+            share: limits.try_take_lasting_stream(client),
+        };
 
-        let kept_for_short_calls = limits.streams() / 8;
-        let connection_has_room = before < limits.streams() - kept_for_short_calls;
+        let kept_for_short_calls = limits.streams_max() / 8;
+        let connection_has_room = earlier_count < limits.streams_max() - kept_for_short_calls;
         if lasting.share.is_some() && connection_has_room {
             return Some(lasting);
         }
@@ -74,8 +76,8 @@ impl Lasting {
 impl UnsentRefusal {
     /// Counts a refusal on a connection. Also returns whether the refusal may have a body.
     pub(super) fn on(connection: &Arc<Connection>) -> (Self, bool) {
-        let before = connection.activity.refusals.fetch_add(1, Relaxed);
-        (Self(Arc::clone(connection)), before < REFUSALS_WITH_BODY)
+        let earlier_count = connection.activity.refusals.fetch_add(1, Relaxed);
+        (Self(Arc::clone(connection)), earlier_count < REFUSALS_WITH_BODY)
     }
 
     /// Whether a connection has more refusals than it may leave unread.
@@ -90,7 +92,7 @@ impl UnsentRefusal {
 
 impl Drop for Unstarted {
     fn drop(&mut self) {
-        self.0.unstarted.fetch_sub(1, Relaxed);
+        self.0.unstarted_requests.fetch_sub(1, Relaxed);
     }
 }
 

@@ -45,10 +45,10 @@ const BUFFER_BYTES: usize = 8 << 10;
 const SHORT_BYTES: usize = HEAD_BYTES as usize;
 
 /// How many frames may wait for the client. While that many do, the socket reads nothing.
-const QUEUED_MAX: usize = 16;
+const QUEUED_FRAMES_MAX: usize = 16;
 
 /// A waiting frame of up to this size needs no reserved memory.
-const QUEUED_BYTES: u64 = 1 << 10;
+const SMALL_FRAME_BYTES: u64 = 1 << 10;
 
 /// How long a client has to read the last frames, and to close its side.
 const CLOSE_WAIT: Duration = Duration::from_secs(1);
@@ -157,9 +157,9 @@ pub(crate) async fn serve(
     connection: &Arc<Connection>,
     conversation: &impl Conversation,
 ) {
-    connection.is_socket.store(true, Relaxed);
+    connection.is_web_socket.store(true, Relaxed);
     let (reading, writing) = tokio::io::split(TokioIo::new(upgraded));
-    let (queue, queued) = mpsc::channel(QUEUED_MAX);
+    let (queue, queued) = mpsc::channel(QUEUED_FRAMES_MAX);
     let outbox = Outbox(queue);
     let mut inbox = Inbox {
         socket: reading,
@@ -259,10 +259,9 @@ impl Outgoing {
     }
 
     fn text(text: Vec<u8>, payer: Option<&Reservation>) -> Self {
-        // `part` makes a separate reservation of the same client, in which the first `QUEUED_BYTES` are free. The text
-        // exists already, so `force` counts its memory whether or not any is available.
-        let memory = payer.map(|reservation| reservation.part(QUEUED_BYTES));
+        let memory = payer.map(|reservation| reservation.separate_including(SMALL_FRAME_BYTES));
         if let Some(memory) = &memory {
+            // The text exists already, so its memory is counted whether or not any is available.
             memory.force(text.capacity() as u64);
         }
         Self { _memory: memory, ..Self::new(OpCode::Data(Data::Text), text.into()) }
@@ -286,17 +285,17 @@ impl Inbox {
         let mut deadline = Instant::now() + pause_max;
 
         loop {
-            let before = Instant::now();
-            self.add(&mut message, &mut upload, &part, &allowance).await;
+            let adding_began = Instant::now();
+            self.add_part(&mut message, &mut upload, &part, &allowance).await;
             if part.is_last {
                 break;
             }
 
-            // Each byte postpones the deadline by the time that it may take at `RATE_MIN`. The time spent in `add`,
-            // waiting for memory, is not the client's fault, so it is added too. But a fast start must not buy a long
-            // silence, so the deadline is never more than `pause_max` away.
+            // Each byte postpones the deadline by the time that it may take at `RATE_MIN`. The time spent in
+            // `add_part`, waiting for memory, is not the client's fault, so it is added too. But a fast start must not
+            // buy a long silence, so the deadline is never more than `pause_max` away.
             let earned = Duration::from_micros(part.bytes.len() as u64 * 1_000_000 / RATE_MIN);
-            deadline = (deadline + earned + before.elapsed()).min(Instant::now() + pause_max);
+            deadline = (deadline + earned + adding_began.elapsed()).min(Instant::now() + pause_max);
             drop(part);
             let Ok(next) = timeout_at(deadline, self.next_part()).await else {
                 let Connection { all, address, .. } = &*self.connection;
@@ -314,7 +313,7 @@ impl Inbox {
 
     /// Adds a part to a message, and reserves memory once the message is long. If that fails, the message is cut short
     /// and marked as refused, and its further parts are discarded.
-    async fn add(
+    async fn add_part(
         &mut self,
         message: &mut Message,
         upload: &mut Option<Upload>,
@@ -373,12 +372,12 @@ impl Inbox {
                 }
                 Some(Piece::Pong) => self.connection.note_complete_arrival(),
                 Some(Piece::Close) => return Err(Closing::BY_CLIENT),
-                None => self.read().await?,
+                None => self.read_more().await?,
             }
         }
     }
 
-    async fn read(&mut self) -> Result<(), Closing> {
+    async fn read_more(&mut self) -> Result<(), Closing> {
         self.input.reserve(BUFFER_BYTES.saturating_sub(self.input.len()));
         match self.socket.read_buf(&mut self.input).await {
             Ok(1..) => Ok(()),

@@ -55,13 +55,18 @@ pub(super) fn copy_files(disk: &dyn Disk, source: &Path, target: &Path) -> io::R
         match file.kind() {
             // The reserve has no data. It only keeps space free for when the disk is full.
             Some(FileKind::Reserve) => {}
-            // Tables never change, so a link is as good as a copy, and needs no space for now.
-            Some(FileKind::Table) if fs::hard_link(&from, &to).is_ok() => {}
-            _ => {
-                fs::copy(&from, &to)?;
-                File::open(&to)?.sync_all()?;
+            // Tables never change, so a link is as good as a copy, and needs no space for now. Not every file system
+            // has links.
+            Some(FileKind::Table) => {
+                fs::hard_link(&from, &to).or_else(|_| copy_durably(&from, &to))?
             }
+            _ => copy_durably(&from, &to)?,
         }
     }
     sync_folder(target)
+}
+
+fn copy_durably(from: &Path, to: &Path) -> io::Result<()> {
+    fs::copy(from, to)?;
+    File::open(to)?.sync_all()
 }

@@ -19,17 +19,18 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct FileCheck {
     folder: Arc<Folder>,
     /// When all files were last found.
-    all_found: Instant,
+    all_found_at: Instant,
 }
 
 impl FileCheck {
     pub(super) fn new(folder: Arc<Folder>) -> Self {
-        Self { folder, all_found: Instant::now() }
+        Self { folder, all_found_at: Instant::now() }
     }
 
     /// Waits until this segment of the log and all other files are in their places.
     pub(crate) fn await_files(&mut self, segment: FileId) {
-        if self.all_found.elapsed() < INTERVAL && !self.folder.is_missing(segment) {
+        let is_full_check_due = INTERVAL <= self.all_found_at.elapsed();
+        if !is_full_check_due && !self.folder.is_missing(segment) {
             return;
         }
 
@@ -43,7 +44,7 @@ impl FileCheck {
                 thread::sleep(INTERVAL);
             }
         }
-        self.all_found = Instant::now();
+        self.all_found_at = Instant::now();
     }
 
     fn first_missing(&self) -> Option<FileId> {

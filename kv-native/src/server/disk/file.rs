@@ -34,7 +34,7 @@ const ZEROS_AHEAD: u64 = 256 * 1_024;
 
 /// The largest sync, in bytes, for which zeros are written ahead. For larger ones, the zeros would be more bytes than
 /// the metadata that they save.
-const SMALL_SYNC: u64 = 8 * 1_024;
+const SMALL_SYNC_BYTES: u64 = 8 * 1_024;
 
 /// How often a read or write is retried while memory is short.
 const RETRIES: u32 = 10;
@@ -106,17 +106,17 @@ struct Writing {
 
 impl OpenFile {
     /// A file that existed before. It is unknown which parts of it are durable, and where its data ends.
-    pub(super) fn existing(file: File, creation: u64, is_log: bool) -> io::Result<Self> {
+    pub(super) fn existing(file: File, creation: u64, is_segment: bool) -> io::Result<Self> {
         let length = file.metadata()?.len();
-        // Any byte may belong to a record. Taking the file's end as the end of the records keeps `write_zeros` from
-        // overwriting one.
+        // Any byte may belong to a record. Taking the file's end as the end of the records keeps `write_zeros_ahead`
+        // from overwriting one.
         let writing = Writing { end: length, zeros_end: length, ..Writing::default() };
-        Ok(Self::new(file, length, creation, is_log.then_some(writing)))
+        Ok(Self::new(file, length, creation, is_segment.then_some(writing)))
     }
 
     /// A new file of `length` bytes, to which nothing was written yet.
-    pub(super) fn created(file: File, length: u64, creation: u64, is_log: bool) -> Self {
-        Self::new(file, length, creation, is_log.then(Writing::default))
+    pub(super) fn created(file: File, length: u64, creation: u64, is_segment: bool) -> Self {
+        Self::new(file, length, creation, is_segment.then(Writing::default))
     }
 
     fn new(file: File, length: u64, creation: u64, writing: Option<Writing>) -> Self {
@@ -142,7 +142,7 @@ impl OpenFile {
     }
 
     /// Whether the file's name now belongs to another file, whose metadata is `found`. False if that cannot be told.
-    pub(super) fn differs_from(&self, found: &Metadata) -> bool {
+    pub(super) fn is_replaced_by(&self, found: &Metadata) -> bool {
         self.file.metadata().is_ok_and(|own| own.ino() != found.ino())
     }
 
@@ -177,7 +177,7 @@ impl OpenFile {
         if offset.checked_add(length).is_none_or(|end| end > self.len()) {
             return Err(DiskError::OutOfBounds);
         }
-        self.write_out()?;
+        self.flush_buffer()?;
 
         let length = usize::try_from(length).map_err(|_| DiskError::OutOfBounds)?;
         bytes.reserve_exact(length);
@@ -231,7 +231,7 @@ impl OpenFile {
             return Err(DiskError::OutOfBounds);
         }
 
-        self.write_out()?;
+        self.flush_buffer()?;
         self.dirty.store(true, Ordering::Release);
         self.file.set_len(length).map_err(disk_error)?;
         self.length.store(length, Ordering::Release);
@@ -261,10 +261,12 @@ impl OpenFile {
     /// not write. So every later call fails as well.
     pub(super) fn sync(&self) -> Result<u64, DiskError> {
         // The flag is cleared first, so a write that arrives during this sync sets it again for the next one.
-        if self.dirty.swap(false, Ordering::AcqRel) {
-            let end = self.write_out()?;
-            self.write_zeros().map_err(|error| self.fail(error))?;
-            wait_for_device(&self.file, File::sync_data).map_err(|error| self.fail(error))?;
+        let was_dirty = self.dirty.swap(false, Ordering::AcqRel);
+        if was_dirty {
+            let end = self.flush_buffer()?;
+            self.write_zeros_ahead().map_err(|error| self.record_failure(error))?;
+            wait_for_device(&self.file, File::sync_data)
+                .map_err(|error| self.record_failure(error))?;
             self.durable.fetch_max(end, Ordering::AcqRel);
         }
 
@@ -285,7 +287,7 @@ impl OpenFile {
     pub(super) fn probe_with_write(&self) -> Result<(), DiskError> {
         // Only the owner may set the time. For others, the sync still flushes the cache of the device.
         let _ = self.file.set_modified(SystemTime::now());
-        wait_for_device(&self.file, File::sync_all).map_err(|error| self.fail(error))
+        wait_for_device(&self.file, File::sync_all).map_err(|error| self.record_failure(error))
     }
 
     /// Tests whether the device responds, without writing a byte. The empty write waits if the file system is frozen,
@@ -293,7 +295,7 @@ impl OpenFile {
     pub(super) fn probe_without_write(&self) -> Result<(), DiskError> {
         // A failure would lose nothing, and the next real write reports its own.
         let _ = self.file.write_at(&[], 0);
-        wait_for_device(&self.file, File::sync_data).map_err(|error| self.fail(error))
+        wait_for_device(&self.file, File::sync_data).map_err(|error| self.record_failure(error))
     }
 
     /// The number of writes to the log since it was opened.
@@ -316,14 +318,18 @@ impl OpenFile {
     }
 
     /// Writes the buffer to the file. Returns the offset at which the latest write ended, or 0 without a buffer.
-    fn write_out(&self) -> Result<u64, DiskError> {
+    fn flush_buffer(&self) -> Result<u64, DiskError> {
         let Some(buffer) = &self.buffer else { return Ok(0) };
-        self.write_buffer(buffer, &mut lock(&buffer.writing))
+        self.flush_buffer_locked(buffer, &mut lock(&buffer.writing))
     }
 
     /// Writes the buffer to the file, under the lock. Its bytes were accepted before, so any error now,
     /// even a full disk, is a failure of the device.
-    fn write_buffer(&self, buffer: &Buffer, writing: &mut Writing) -> Result<u64, DiskError> {
+    fn flush_buffer_locked(
+        &self,
+        buffer: &Buffer,
+        writing: &mut Writing,
+    ) -> Result<u64, DiskError> {
         // Take the bytes out, so that appends can go on during the write.
         let mut pending = lock(&buffer.pending);
         let offset = pending.offset;
@@ -344,9 +350,9 @@ impl OpenFile {
             written = write(&writing.spare);
         }
 
-        writing.wrote(offset, bytes);
+        writing.note_write(offset, bytes);
         writing.spare.clear();
-        written.map_err(|error| self.fail(error))?;
+        written.map_err(|error| self.record_failure(error))?;
         Ok(end)
     }
 
@@ -362,11 +368,11 @@ impl OpenFile {
         // The lock is held to the end. Otherwise a sync could write its zeros over these bytes.
         let mut writing = lock(&buffer.writing);
         // The buffer holds earlier writes, possibly to the same place.
-        self.write_buffer(buffer, &mut writing)?;
+        self.flush_buffer_locked(buffer, &mut writing)?;
 
         let written = self.write_unbuffered(offset, bytes);
         self.update_length(end, written.is_ok())?;
-        writing.wrote(offset, bytes.len() as u64);
+        writing.note_write(offset, bytes.len() as u64);
         if written.is_ok() {
             buffer.count_write(&mut lock(&buffer.pending), end);
         }
@@ -387,14 +393,14 @@ impl OpenFile {
 
     /// Writes zeros ahead of the end, if there are none left and the sync is a small one. Each sync calls this, so it
     /// also resets the count of unsynced bytes.
-    fn write_zeros(&self) -> io::Result<()> {
+    fn write_zeros_ahead(&self) -> io::Result<()> {
         let Some(buffer) = &self.buffer else { return Ok(()) };
         let mut writing = lock(&buffer.writing);
         let unsynced = mem::take(&mut writing.unsynced);
         let end = writing.end.saturating_add(ZEROS_AHEAD).min(self.len());
 
         let has_zeros_left = writing.end < writing.zeros_end;
-        if unsynced <= SMALL_SYNC && !has_zeros_left && writing.end < end {
+        if unsynced <= SMALL_SYNC_BYTES && !has_zeros_left && writing.end < end {
             let zeros = vec![0; (end - writing.end) as usize];
             with_retries(|| self.file.write_all_at(&zeros, writing.end))?;
             writing.zeros_end = end;
@@ -403,7 +409,7 @@ impl OpenFile {
     }
 
     /// Records a failure of the device. Returns the first one.
-    fn fail(&self, error: io::Error) -> DiskError {
+    fn record_failure(&self, error: io::Error) -> DiskError {
         self.failed.get_or_init(|| DiskError::Io(error.to_string())).clone()
     }
 }
@@ -441,7 +447,7 @@ impl Buffer {
 }
 
 impl Writing {
-    fn wrote(&mut self, offset: u64, bytes: u64) {
+    fn note_write(&mut self, offset: u64, bytes: u64) {
         self.unsynced += bytes;
         // An empty buffer has no meaningful offset.
         if bytes > 0 {
@@ -452,14 +458,14 @@ impl Writing {
 
 /// Repeats a read or write while memory is short, but at most [`RETRIES`] times. A sync is never retried,
 /// because a second one may succeed although the first has lost data.
-fn with_retries(mut act: impl FnMut() -> io::Result<()>) -> io::Result<()> {
+fn with_retries(mut attempt: impl FnMut() -> io::Result<()>) -> io::Result<()> {
     for _ in 0..RETRIES {
-        match act() {
+        match attempt() {
             Err(error) if is_exhausted(&error) => thread::sleep(RETRY_PAUSE),
             done => return done,
         }
     }
-    act()
+    attempt()
 }
 
 /// Waits until a file or folder is on the device. On macOS, that takes `F_FULLFSYNC`, which the standard
@@ -479,9 +485,9 @@ mod tests {
     #[test]
     fn after_a_failed_sync_every_later_one_fails_too() {
         // The first device cannot be synced. The second is full, which shows only at the sync.
-        for (device, is_log) in [("/dev/null", false), ("/dev/full", true)] {
+        for (device, is_segment) in [("/dev/null", false), ("/dev/full", true)] {
             let device = File::options().write(true).open(device).unwrap();
-            let file = OpenFile::created(device, 100, 1, is_log);
+            let file = OpenFile::created(device, 100, 1, is_segment);
             file.write(0, b"record").unwrap();
             let failed = file.sync();
             assert!(matches!(failed, Err(DiskError::Io(_))), "{failed:?}");

@@ -53,7 +53,7 @@ pub(super) struct Folder {
     durable_creations: Mutex<Result<u64, DiskError>>,
     next_segment: Mutex<NextSegment>,
     /// The error that every later use of the folder returns, once [`Self::check_device`] has found the device broken.
-    failed: OnceLock<DiskError>,
+    device_failure: OnceLock<DiskError>,
     /// The lock ends with the folder, or with the process. `None` in a copy that has no lock file.
     lock: Option<File>,
 }
@@ -61,40 +61,41 @@ pub(super) struct Folder {
 impl Folder {
     /// Opens a folder with all its files, creating it if necessary.
     pub(super) fn open(path: &Path) -> Result<Self, FolderError> {
-        let failed = |error| FolderError::Unusable { path: path.to_owned(), error };
-        make_folder(path).map_err(failed)?;
-        keep_private(path).map_err(failed)?;
+        let unusable = |error| FolderError::Unusable { path: path.to_owned(), error };
+        make_folder(path).map_err(unusable)?;
+        keep_private(path).map_err(unusable)?;
 
         let lock = OpenOptions::new()
             .create(true)
             .truncate(false)
             .write(true)
             .open(path.join(LOCK_FILE))
-            .map_err(failed)?;
+            .map_err(unusable)?;
         check_lock(path, lock.try_lock())?;
         NextSegment::discard(path);
 
-        let files = open_files(path, OpenOptions::new().read(true).write(true)).map_err(failed)?;
-        Self::of(path, files, Some(lock)).map_err(failed)
+        let files =
+            open_files(path, OpenOptions::new().read(true).write(true)).map_err(unusable)?;
+        Self::of(path, files, Some(lock)).map_err(unusable)
     }
 
     /// Opens a folder for reading only. Meanwhile no node can open it, but other readers can.
     pub(super) fn open_to_read(path: &Path) -> Result<Self, FolderError> {
-        let failed = |error| FolderError::Unusable { path: path.to_owned(), error };
+        let unusable = |error| FolderError::Unusable { path: path.to_owned(), error };
         let lock = match File::open(path.join(LOCK_FILE)) {
             Ok(lock) => {
                 check_lock(path, lock.try_lock_shared())?;
                 Some(lock)
             }
             Err(error) if is_absent(&error) => None,
-            Err(error) => return Err(failed(error)),
+            Err(error) => return Err(unusable(error)),
         };
 
         match open_files(path, OpenOptions::new().read(true)) {
             Ok(files) if files.is_empty() => Err(FolderError::NoData(path.to_owned())),
-            Ok(files) => Self::of(path, files, lock).map_err(failed),
+            Ok(files) => Self::of(path, files, lock).map_err(unusable),
             Err(error) if is_absent(&error) => Err(FolderError::NoData(path.to_owned())),
-            Err(error) => Err(failed(error)),
+            Err(error) => Err(unusable(error)),
         }
     }
 
@@ -112,7 +113,7 @@ impl Folder {
             // may have ended before it did that.
             durable_creations: Mutex::new(Ok(0)),
             next_segment: Mutex::default(),
-            failed: OnceLock::new(),
+            device_failure: OnceLock::new(),
             lock,
         })
     }
@@ -125,13 +126,14 @@ impl Folder {
         let read = |manifest| self.file(manifest)?.read_from_device();
         for manifest in FileId::MANIFEST_SLOTS {
             if let Err(DiskError::Io(reason)) = read(manifest) {
-                self.failed.get_or_init(|| DiskError::Io(format!("reads keep failing: {reason}")));
+                self.device_failure
+                    .get_or_init(|| DiskError::Io(format!("reads keep failing: {reason}")));
             }
         }
     }
 
     fn check_usable(&self) -> Result<(), DiskError> {
-        match self.failed.get() {
+        match self.device_failure.get() {
             Some(error) => Err(error.clone()),
             None => Ok(()),
         }
@@ -151,17 +153,18 @@ impl Folder {
 
     /// The segments of the log up to `upto`. The other files are not even cloned for a moment, because whoever drops
     /// the last reference to a removed file must wait until its space is freed.
-    pub(super) fn log(&self, upto: FileId) -> Vec<Arc<OpenFile>> {
+    pub(super) fn segments_up_to(&self, upto: FileId) -> Vec<Arc<OpenFile>> {
         let files = self.files.read().unwrap_or_else(PoisonError::into_inner);
         files
             .range(..=upto)
-            .filter(|(id, _)| is_log(**id))
+            .filter(|(id, _)| is_segment(**id))
             .map(|(_, file)| Arc::clone(file))
             .collect()
     }
 
-    /// Creates a file of `room` zeros, and reserves their space on the device. After an error, the file does not exist.
-    pub(super) fn create(&self, file: FileId, room: u64) -> Result<(), DiskError> {
+    /// Creates a file of `length` zeros, and reserves their space on the device. After an error, the file does not
+    /// exist.
+    pub(super) fn create(&self, file: FileId, length: u64) -> Result<(), DiskError> {
         self.check_usable()?;
         let path = self.path_of(file);
         if self.file(file).is_ok() {
@@ -171,11 +174,11 @@ impl Folder {
         // A segment uses the prepared file, unless another thread has the lock and may be waiting for the device. The
         // lock is held until the creation is counted. So a sync of the folder that sees the new count also sees that
         // the prepared file was taken, and renames it.
-        if is_log(file)
+        if is_segment(file)
             && let Ok(mut next) = self.next_segment.try_lock()
-            && let Some(prepared) = next.take(&path, room)
+            && let Some(prepared) = next.take(&path, length)
         {
-            self.add(file, prepared, room);
+            self.add(file, prepared, length);
             return Ok(());
         }
 
@@ -185,19 +188,19 @@ impl Folder {
             .create_new(true)
             .open(&path)
             .map_err(disk_error)?;
-        if let Err(error) = allocate(&created, room) {
+        if let Err(error) = allocate(&created, length) {
             // The first error is the one to report, even if the unused file cannot be removed.
             drop(fs::remove_file(&path));
             return Err(disk_error(error));
         }
-        self.add(file, created, room);
+        self.add(file, created, length);
         Ok(())
     }
 
     /// Counts the creation of a file, and puts the file into the table.
-    fn add(&self, file: FileId, created: File, room: u64) {
+    fn add(&self, file: FileId, created: File, length: u64) {
         let creation = self.creations.fetch_add(1, Ordering::AcqRel) + 1;
-        let opened = Arc::new(OpenFile::created(created, room, creation, is_log(file)));
+        let opened = Arc::new(OpenFile::created(created, length, creation, is_segment(file)));
         self.files.write().unwrap_or_else(PoisonError::into_inner).insert(file, opened);
     }
 
@@ -208,16 +211,16 @@ impl Folder {
     }
 
     /// Gives the prepared file its real name, if it was taken for a segment and still has the temporary one.
-    fn name_segment(&self) -> io::Result<()> {
+    fn rename_prepared_segment(&self) -> io::Result<()> {
         lock(&self.next_segment).rename(&self.path)
     }
 
     /// Removes the name of a file. Its space is freed when the returned handle and all others are dropped.
     pub(super) fn remove(&self, file: FileId) -> Result<Option<Arc<OpenFile>>, DiskError> {
         self.check_usable()?;
-        if is_log(file) {
+        if is_segment(file) {
             // The segment may still have its temporary name.
-            self.name_segment().map_err(disk_error)?;
+            self.rename_prepared_segment().map_err(disk_error)?;
         }
 
         // The file leaves the table first. Otherwise, `is_missing` could find it there without a name on the disk.
@@ -245,12 +248,14 @@ impl Folder {
         let Ok(open) = self.file(file) else { return false };
         // A new segment needs its real name before it can be looked for. If it exists but cannot be renamed, it is not
         // missing. Its sync then fails, which stops the node.
-        if self.name_segment().is_err_and(|error| !is_absent(&error)) && is_log(file) {
+        let renamed = self.rename_prepared_segment();
+        let cannot_be_renamed = renamed.is_err_and(|error| !is_absent(&error));
+        if cannot_be_renamed && is_segment(file) {
             return false;
         }
 
         let is_gone = match fs::metadata(self.path_of(file)) {
-            Ok(found) => open.differs_from(&found),
+            Ok(found) => open.is_replaced_by(&found),
             Err(error) => is_absent(&error),
         };
         // The node itself may have removed the file meanwhile.
@@ -277,7 +282,7 @@ impl Folder {
     fn sync_creations(&self) -> io::Result<u64> {
         // Read the count first. A file that is created during the sync may not be covered by it.
         let creations = self.creations.load(Ordering::Acquire);
-        self.name_segment()?;
+        self.rename_prepared_segment()?;
         wait_for_device(&self.handle, File::sync_all)?;
         Ok(creations)
     }
@@ -314,31 +319,31 @@ fn open_files(folder: &Path, options: &OpenOptions) -> io::Result<BTreeMap<FileI
         // Opening anything but a regular file may block forever.
         if entry.file_type().is_ok_and(|kind| kind.is_file()) {
             let file = options.open(entry.path())?;
-            files.insert(id, Arc::new(OpenFile::existing(file, EXISTING, is_log(id))?));
+            files.insert(id, Arc::new(OpenFile::existing(file, EXISTING, is_segment(id))?));
         }
     }
     Ok(files)
 }
 
-/// Gives a new file its length, and reserves room for it on the device.
-pub(super) fn allocate(file: &File, room: u64) -> io::Result<()> {
-    if room == 0 {
+/// Gives a new file its length, and reserves space for it on the device.
+pub(super) fn allocate(file: &File, length: u64) -> io::Result<()> {
+    if length == 0 {
         return Ok(());
     }
 
     // A file system may fill all its free blocks before it fails, and a node with a full disk tries to create a file at
     // each write. So the free space is checked first, on file systems that report a size.
     let cannot_fit = fstatvfs(file).is_ok_and(|stats| {
-        stats.f_blocks > 0 && stats.f_bfree.saturating_mul(stats.f_frsize) < room
+        stats.f_blocks > 0 && stats.f_bfree.saturating_mul(stats.f_frsize) < length
     });
     if cannot_fit {
         return Err(Errno::NOSPC.into());
     }
 
-    match retry_on_intr(|| fallocate(file, FallocateFlags::empty(), 0, room)) {
-        Ok(()) => file.set_len(room),
-        // This file system cannot reserve room, so zeros are written.
-        Err(error) if UNSUPPORTED.contains(&error) => write_zeros(file, room),
+    match retry_on_intr(|| fallocate(file, FallocateFlags::empty(), 0, length)) {
+        Ok(()) => file.set_len(length),
+        // This file system cannot reserve space, so zeros are written.
+        Err(error) if UNSUPPORTED.contains(&error) => write_zeros(file, length),
         Err(error) => Err(error.into()),
     }
 }
@@ -353,7 +358,7 @@ fn write_zeros(mut file: &File, mut length: u64) -> io::Result<()> {
     Ok(())
 }
 
-fn is_log(file: FileId) -> bool {
+fn is_segment(file: FileId) -> bool {
     file.kind() == Some(FileKind::Log)
 }
 

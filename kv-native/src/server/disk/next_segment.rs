@@ -13,13 +13,12 @@ use kv_core::storage::StoreOptions;
 
 use super::folder::allocate;
 
-/// The temporary name.
-const NAME: &str = "next.log";
+const TEMPORARY_NAME: &str = "next.log";
 
 const SEGMENT_BYTES: u64 = StoreOptions::SERVER.segment_bytes;
 
 /// With less free space, no file is prepared, because the store may need that space to free more.
-const FREE_MIN: u64 = 16 * SEGMENT_BYTES;
+const FREE_BYTES_MIN: u64 = 16 * SEGMENT_BYTES;
 
 /// The state of the prepared file.
 #[derive(Debug, Default)]
@@ -35,7 +34,7 @@ impl NextSegment {
     /// Removes the file that an earlier process has left.
     pub(super) fn discard(folder: &Path) {
         // If it stays, the node creates its segments itself.
-        drop(fs::remove_file(folder.join(NAME)));
+        drop(fs::remove_file(folder.join(TEMPORARY_NAME)));
     }
 
     /// Prepares a file, once the log has reached an `offset` in the second half of its current segment.
@@ -45,8 +44,9 @@ impl NextSegment {
             return;
         }
 
-        match create(&folder.join(NAME)) {
+        match create(&folder.join(TEMPORARY_NAME)) {
             Ok(file) => *self = Self::Ready(file),
+            // The node then creates the segment itself, and learns of any lasting problem.
             Err(_) => Self::discard(folder),
         }
     }
@@ -66,7 +66,7 @@ impl NextSegment {
     /// Gives the file the name of its segment, if it was taken.
     pub(super) fn rename(&mut self, folder: &Path) -> io::Result<()> {
         if let Self::Taken(path) = self {
-            fs::rename(folder.join(NAME), path)?;
+            fs::rename(folder.join(TEMPORARY_NAME), path)?;
             *self = Self::None;
         }
         Ok(())
@@ -75,7 +75,7 @@ impl NextSegment {
 
 fn has_space(folder: &Path) -> bool {
     let Ok(stats) = rustix::fs::statvfs(folder) else { return false };
-    stats.f_bavail.saturating_mul(stats.f_frsize) >= FREE_MIN
+    stats.f_bavail.saturating_mul(stats.f_frsize) >= FREE_BYTES_MIN
 }
 
 fn create(path: &Path) -> io::Result<File> {

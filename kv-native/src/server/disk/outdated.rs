@@ -33,6 +33,9 @@ const COPIED: &str = "outdated.copied";
 /// The file in the copy that gives the reason.
 const NOTE: &str = "reason.txt";
 
+/// How much of that file is reported.
+const REASON_CHARACTERS_MAX: usize = 500;
+
 /// An empty file in the copy, which exists if the node has run on the outdated folder.
 const DIVERGED: &str = "diverged";
 
@@ -92,9 +95,10 @@ impl OutdatedFiles {
 
     /// How the folder was found to be outdated.
     pub(crate) fn reason(&self) -> String {
+        // The note is missing or empty if the disk was full.
         let note = fs::read_to_string(self.path.join(NOTE)).unwrap_or_default();
         let line = note.lines().next().unwrap_or("its data folder was outdated");
-        line.chars().take(500).collect()
+        line.chars().take(REASON_CHARACTERS_MAX).collect()
     }
 }
 

@@ -10,17 +10,17 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 /// A read from the cache of the operating system takes less than this for every [`UNIT_BYTES`], rounded up.
-const SLOW: Duration = Duration::from_millis(1);
+const CACHED_READ_MAX: Duration = Duration::from_millis(1);
 const UNIT_BYTES: u64 = 256 << 10;
 
 /// What a slow read adds to the score. A fast read subtracts 1, so this many make up for a slow one.
-const WEIGHT: u32 = 8;
+const SLOW_READ_SCORE: u32 = 8;
 
 /// The score from which on slow reads count as common.
-const COMMON_SCORE: u32 = 3 * WEIGHT;
+const COMMON_SCORE: u32 = 3 * SLOW_READ_SCORE;
 
 /// The highest score, so that it soon falls again once reads are fast.
-const SCORE_MAX: u32 = 8 * WEIGHT;
+const SCORE_MAX: u32 = 8 * SLOW_READ_SCORE;
 
 /// A score that rises with each slow read, and falls with each fast one. Reads by background jobs do not count.
 #[derive(Debug, Default)]
@@ -28,7 +28,7 @@ pub(super) struct SlowReads(AtomicU32);
 
 impl SlowReads {
     /// Carries out a read of this many bytes, and notes how long it took.
-    pub(super) fn watch<T>(&self, bytes: u64, read: impl FnOnce() -> T) -> T {
+    pub(super) fn measure<T>(&self, bytes: u64, read: impl FnOnce() -> T) -> T {
         let began = Instant::now();
         let result = read();
 
@@ -42,9 +42,13 @@ impl SlowReads {
     }
 
     fn note(&self, took: Duration) {
-        let is_slow = SLOW < took;
+        let is_slow = CACHED_READ_MAX < took;
         let _ = self.0.fetch_update(Relaxed, Relaxed, |score| {
-            if is_slow { Some(SCORE_MAX.min(score + WEIGHT)) } else { score.checked_sub(1) }
+            if is_slow {
+                Some(SCORE_MAX.min(score + SLOW_READ_SCORE))
+            } else {
+                score.checked_sub(1)
+            }
         });
     }
 }
@@ -57,7 +61,9 @@ mod tests {
     fn only_frequent_slow_reads_count() {
         let are_common_if_one_in = |count| {
             let reads = SlowReads::default();
-            (0..1_000).for_each(|number| reads.note(SLOW * 5 * u32::from(number % count == 0)));
+            (0..1_000).for_each(|number| {
+                reads.note(CACHED_READ_MAX * 5 * u32::from(number % count == 0));
+            });
             reads.are_common()
         };
         assert_eq!([1, 5, 20].map(are_common_if_one_in), [true, true, false]);

@@ -31,7 +31,7 @@ pub(crate) const WATCH_BYTES: u64 = memory_for(REPLY_LIMIT_MIN);
 
 /// Some APIs take long lists of keys, and send a request for each. The node works on at most this many of those
 /// requests at a time, and the others wait.
-static KEYS_AT_ONCE: Semaphore = Semaphore::const_new(256);
+static LIST_KEY_PERMITS: Semaphore = Semaphore::const_new(256);
 
 type Answer = Result<Reply, RequestError>;
 
@@ -50,7 +50,7 @@ impl Handle {
         let mut attempts = Attempts::new(request, retry_policy, default_time_limit, start);
 
         async move {
-            let result = self.attempt(&mut attempts, retry_policy).await;
+            let result = self.make_attempts(&mut attempts, retry_policy).await;
             // The caller encodes the reply next. Large replies take turns at that, so that small ones can pass.
             self.shared.large_replies.wait(result.as_ref().map_or(0, Reply::bytes)).await;
 
@@ -61,14 +61,14 @@ impl Handle {
                     Kind::Scan => OperationLabel::Scan,
                 };
                 let took = duration(now() - start);
-                self.meter().request(keyspace, operation, took, result.as_ref().err());
+                self.meter().count_request(keyspace, operation, took, result.as_ref().err());
             }
             result
         }
     }
 
     /// Makes attempts until one succeeds, or no further one is allowed.
-    async fn attempt(&self, attempts: &mut Attempts, retry_policy: RetryPolicy) -> Answer {
+    async fn make_attempts(&self, attempts: &mut Attempts, retry_policy: RetryPolicy) -> Answer {
         // The node checks the rights itself. This early check only keeps callers without rights from taking places.
         self.permissions().check(attempts.request())?;
 
@@ -81,12 +81,15 @@ impl Handle {
         loop {
             let list_permit = match retry_policy {
                 RetryPolicy::List { is_long: true, .. } => {
-                    Some(Box::pin(KEYS_AT_ONCE.acquire()).await)
+                    Some(Box::pin(LIST_KEY_PERMITS.acquire()).await)
                 }
                 _ => None,
             };
-            let reserved =
-                if needs_memory { self.reserve(attempts, guess.take()).await } else { Ok(()) };
+            let reserved = if needs_memory {
+                self.reserve_for_reply(attempts, guess.take()).await
+            } else {
+                Ok(())
+            };
             let has_memory = reserved.is_ok();
             let result = match reserved {
                 Ok(()) => self.ask_in_window(attempts).await,
@@ -131,10 +134,9 @@ impl Handle {
         attempts.on_admitted(now());
 
         loop {
-            let result = self.ask_in_place(attempts, &mut place).await;
+            let result = self.ask_once(attempts, &mut place).await;
             if let (Ok(reply), Some(place)) = (&result, &mut place) {
-                // The window learns the size of the reply when the place is dropped.
-                place.succeed(reply.bytes());
+                place.note_reply_size(reply.bytes());
             }
             let Err(RequestError::Busy) = result else { return result };
 
@@ -146,7 +148,7 @@ impl Handle {
 
     /// Asks the node once. A request whose timeout is longer than the default gives up its `place` after the default
     /// time, and keeps waiting. By then it waits for something other than this node, and should not keep others out.
-    async fn ask_in_place(&self, attempts: &Attempts, place: &mut Option<Admitted>) -> Answer {
+    async fn ask_once(&self, attempts: &Attempts, place: &mut Option<Admitted>) -> Answer {
         let mut answer =
             std::pin::pin!(self.ask(&self.shared.clients, attempts.request(), attempts.limit()));
         if let Some(limit) = attempts.keeps_place_for() {
@@ -194,7 +196,7 @@ impl Handle {
 
     /// Reserves the memory for a reply up to the attempt's limit. If a `guess` says that the reply will be larger, and
     /// that much memory is free now, the guess becomes the limit.
-    async fn reserve(
+    async fn reserve_for_reply(
         &self,
         attempts: &mut Attempts,
         guess: Option<ReplyLimit>,

@@ -40,9 +40,11 @@ impl EventLog {
         }
         if let EventKind::Dropped { from, .. } = event.kind
             && severity != Severity::Trace
-            && !self.drops.try_log(from, now)
         {
-            return;
+            let is_due = self.drops.try_log(from, now);
+            if !is_due {
+                return;
+            }
         }
 
         let node = status.hello.name.as_str();

@@ -65,7 +65,7 @@ pub(super) struct Shared {
     next_request: AtomicU64,
     pub(super) status: Published<PublishedState>,
     /// Until when the users and roles in the status may be relied on.
-    pub(super) current_until: Arc<CurrentUntil>,
+    pub(super) users_current_until: Arc<CurrentUntil>,
     /// The limits on how many requests of each kind the node works on at a time.
     pub(super) windows: Arc<Windows>,
     /// Makes large replies take turns at being encoded, so that the runtime can poll its sockets in between.
@@ -125,7 +125,7 @@ impl PublishedState {
     }
 
     /// Whether this status is out of date in a field whose change the node does not announce with an event.
-    pub(super) fn differs_from(&self, node: &Node) -> bool {
+    pub(super) fn has_unannounced_change(&self, node: &Node) -> bool {
         self.first_shard != Self::first_shard_of(node)
             || self.is_slower_than_others != node.inspect().is_slower_than_others()
     }
@@ -186,7 +186,7 @@ impl Handle {
             watches,
             next_request: AtomicU64::new(1),
             status,
-            current_until: Arc::new(CurrentUntil::new(clock)),
+            users_current_until: Arc::new(CurrentUntil::new(clock)),
             windows: Arc::default(),
             large_replies: LargeReplyQueue::default(),
             inquiries,
@@ -248,7 +248,7 @@ impl Handle {
     }
 
     /// Waits until this node is in a cluster, but no longer than a request may take.
-    pub(crate) async fn when_member(&self) {
+    pub(crate) async fn await_membership(&self) {
         if self.shared.status.latest().layout.is_some() {
             return;
         }
@@ -264,8 +264,11 @@ impl Handle {
         duration(self.shared.status.latest().settings.span(Setting::RequestTimeoutMs))
     }
 
-    /// Like [`Self::request`], but without retries. Like that method, it logs which user asks to change the cluster.
-    pub(crate) async fn request_logged(&self, request: Request) -> Result<Reply, RequestError> {
+    /// Like [`Self::request`], but without retries.
+    pub(crate) async fn request_without_retries(
+        &self,
+        request: Request,
+    ) -> Result<Reply, RequestError> {
         self.log_change(&request);
         self.request_with(request, RetryPolicy::None).await
     }
@@ -292,10 +295,10 @@ impl Handle {
             answer: sender,
         });
 
-        // If the caller drops this future during the wait, dropping `open` cancels the request.
-        let mut open = OpenRequest { handle: self, id, answer, is_answered: false };
-        let answer = (&mut open.answer).await;
-        open.is_answered = true;
+        // If the caller drops this future during the wait, the guard cancels the request.
+        let mut cancel_guard = OpenRequest { handle: self, id, answer, is_answered: false };
+        let answer = (&mut cancel_guard.answer).await;
+        cancel_guard.is_answered = true;
         // The node has received the request, so its outcome is unknown if the node stops.
         answer.map_err(|_| Unknown::Stopped)?
     }
@@ -326,10 +329,10 @@ impl Handle {
 
     /// Lets the other members take over before a stop. The node serves its clients meanwhile.
     pub(crate) async fn hand_over(&self) {
-        let (done, is_done) = oneshot::channel();
-        self.control(Control::HandOver(done));
+        let (report_done, done) = oneshot::channel();
+        self.control(Control::HandOver(report_done));
         // The others also cope with a node that just disappears.
-        let _ = timeout(HAND_OVER_MAX, is_done).await;
+        let _ = timeout(HAND_OVER_MAX, done).await;
     }
 
     /// What the node last published about itself. This does not wait for the node.

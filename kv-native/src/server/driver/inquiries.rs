@@ -28,6 +28,10 @@ const ANSWER: u8 = 0x7F;
 /// The length of the kind and the id.
 const HEADER_BYTES: usize = 1 + size_of::<u64>();
 
+/// From this bit upwards, an id holds the number of this start of the node. So the ids differ from those of an earlier
+/// process, whose answers may still arrive.
+const BOOT_SHIFT: u32 = 40;
+
 /// The most questions that wait to be answered. Further ones are dropped.
 const QUEUE_CAPACITY: usize = 256;
 
@@ -37,9 +41,9 @@ pub(crate) struct Inquiries {
     control: mpsc::UnboundedSender<Control>,
     /// The node's latest published state, which says who is a member and who has a link.
     status: watch::Receiver<Arc<PublishedState>>,
-    last_id: AtomicU64,
+    next_id: AtomicU64,
     /// The questions of this node that await an answer, by the member that was asked and their id.
-    open: Mutex<BTreeMap<(NodeId, u64), oneshot::Sender<Bytes>>>,
+    unanswered: Mutex<BTreeMap<(NodeId, u64), oneshot::Sender<Bytes>>>,
     /// Where the questions of other members go.
     questions: OnceLock<mpsc::Sender<Inquiry>>,
 }
@@ -56,10 +60,8 @@ impl Inquiries {
         control: mpsc::UnboundedSender<Control>,
         status: watch::Receiver<Arc<PublishedState>>,
     ) -> Self {
-        // The bits from 40 upwards hold the number of this start of the node. So the ids differ from those of an
-        // earlier process, whose answers may still arrive.
-        let last_id = AtomicU64::new(status.borrow().hello.boot.0 << 40);
-        Self { control, status, last_id, open: Mutex::default(), questions: OnceLock::new() }
+        let next_id = AtomicU64::new(status.borrow().hello.boot.0 << BOOT_SHIFT);
+        Self { control, status, next_id, unanswered: Mutex::default(), questions: OnceLock::new() }
     }
 
     /// Asks another member. `None` if it has no link. The caller sets the time limit.
@@ -69,10 +71,10 @@ impl Inquiries {
         }
 
         let (sender, answer) = oneshot::channel();
-        let id = self.last_id.fetch_add(1, Ordering::Relaxed);
+        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         // Forget the questions whose askers have given up.
-        lock(&self.open).retain(|_, waiting| !waiting.is_closed());
-        lock(&self.open).insert((member, id), sender);
+        lock(&self.unanswered).retain(|_, waiting| !waiting.is_closed());
+        lock(&self.unanswered).insert((member, id), sender);
 
         self.send(member, QUESTION, id, question);
         answer.await.ok()
@@ -91,7 +93,7 @@ impl Inquiries {
 
     /// Handles a frame from a peer if it is an inquiry, and returns whether it is. Inquiries from nodes that are not
     /// members are dropped.
-    pub(crate) fn take(&self, peer: &Hello, frame: &Bytes) -> bool {
+    pub(crate) fn handle_if_inquiry(&self, peer: &Hello, frame: &Bytes) -> bool {
         let Some((header, content)) = frame.split_first_chunk::<HEADER_BYTES>() else {
             return false;
         };
@@ -104,7 +106,7 @@ impl Inquiries {
         let content = frame.slice_ref(content);
         let is_member = self.status.borrow().has_member(peer);
         if kind == ANSWER {
-            let waiting = lock(&self.open).remove(&(peer.node, id));
+            let waiting = lock(&self.unanswered).remove(&(peer.node, id));
             if is_member && let Some(waiting) = waiting {
                 let _ = waiting.send(content);
             }

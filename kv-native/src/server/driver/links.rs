@@ -104,14 +104,14 @@ impl Framer {
             return;
         };
 
-        let (to, frame) = match parcel {
+        let (queue, frame) = match parcel {
             // A small inquiry overtakes the waiting values, so that `kv status` gets answers even from a busy node.
             Parcel::Frame(bytes) => {
-                let to = if bytes.len() <= PART_BYTES { Queue::Urgent } else { Queue::Large };
+                let queue = if bytes.len() <= PART_BYTES { Queue::Urgent } else { Queue::Large };
                 // A *copy* is a replicated write or a forwarded request. The backlog counts copies separately: when too
                 // many pile up, the node makes new writes wait. Nothing else limits their number.
                 let is_copy = false;
-                (to, Outgoing::single(bytes, is_copy))
+                (queue, Outgoing::single(bytes, is_copy))
             }
             Parcel::Message(Lane::Urgent, envelope) => {
                 let bytes = Bytes::from(codec::encode_frame(&envelope));
@@ -130,20 +130,24 @@ impl Framer {
                 let Some(bytes) = own_frame else { return };
 
                 // Later messages may overtake a large one if their order does not matter.
-                let to = if envelope.message.is_independent() { Queue::Large } else { Queue::Bulk };
-                (to, Outgoing::single(bytes, envelope.message.is_copy()))
+                let queue =
+                    if envelope.message.is_independent() { Queue::Large } else { Queue::Bulk };
+                (queue, Outgoing::single(bytes, envelope.message.is_copy()))
             }
         };
-        queue(links, now, peer, to, frame);
+        enqueue(links, now, peer, queue, frame);
     }
 
-    /// Queues all gathered messages. Returns whether there may have been any.
-    pub(super) fn flush(&mut self, links: &mut Links, now: Mono) -> bool {
-        let had_any = !self.gathering.is_empty();
+    /// Whether there may be gathered messages.
+    pub(super) fn is_gathering(&self) -> bool {
+        !self.gathering.is_empty()
+    }
+
+    /// Queues all gathered messages.
+    pub(super) fn flush(&mut self, links: &mut Links, now: Mono) {
         for peer in self.gathering.drain(..) {
             queue_gathered(links, now, peer);
         }
-        had_any
     }
 }
 
@@ -151,12 +155,12 @@ fn queue_gathered(links: &mut Links, now: Mono, peer: NodeId) {
     if let Some(outlet) = links.wire(now, peer)
         && let Some(frame) = outlet.gathered.take()
     {
-        queue(links, now, peer, Queue::Bulk, frame);
+        enqueue(links, now, peer, Queue::Bulk, frame);
     }
 }
 
 /// Queues a frame. Takes the link down if the frame is too large, the connection has ended, or too much waits.
-fn queue(links: &mut Links, now: Mono, peer: NodeId, to: Queue, frame: Outgoing) {
+fn enqueue(links: &mut Links, now: Mono, peer: NodeId, queue: Queue, frame: Outgoing) {
     let Some(Connection { wire, peer: hello, .. }) = links.connection(peer) else { return };
     if frame.bytes.len() > MESSAGE_BYTES_MAX {
         warn!(
@@ -169,7 +173,8 @@ fn queue(links: &mut Links, now: Mono, peer: NodeId, to: Queue, frame: Outgoing)
     }
 
     let queued = wire.backlog.add(frame);
-    if wire.queues[to as usize].send(queued).is_err() {
+    let has_connection_ended = wire.queues[queue as usize].send(queued).is_err();
+    if has_connection_ended {
         links.take_down(peer);
         return;
     }
@@ -255,7 +260,8 @@ mod tests {
         for message in messages.clone() {
             framer.send(&mut links, Mono(0), PEER, Parcel::Message(Lane::Bulk, message.into()));
         }
-        assert!(framer.flush(&mut links, Mono(0)));
+        assert!(framer.is_gathering());
+        framer.flush(&mut links, Mono(0));
         let decode =
             |frame: Queued| codec::decode_frame_of_many(&frame.bytes, FRAME_MESSAGES_MAX).unwrap();
         let frames: Vec<Vec<Envelope>> =

@@ -28,8 +28,8 @@ pub(crate) enum Control {
     Disconnected(ConnectionId),
     /// The peer has closed a connection because it was unused.
     Unused(ConnectionId),
-    /// This member could not be dialled. `is_refused` says that nothing listens at its address.
-    DialFailed { member: NodeId, is_refused: bool },
+    /// This member could not be dialled. `nothing_listens` says that its machine has refused the TCP connection.
+    DialFailed { member: NodeId, nothing_listens: bool },
     /// The link to this node is useless and must be taken down.
     Unlink(NodeId),
     /// A peer has refused this node a link, because another machine has this node's name.

@@ -41,7 +41,7 @@ impl CurrentUntil {
         self.micros.store(until.map_or(0, |until| until.0), Ordering::Release);
     }
 
-    fn holds(&self) -> bool {
+    fn is_in_future(&self) -> bool {
         self.clock.mono().0 < self.micros.load(Ordering::Acquire)
     }
 }
@@ -49,7 +49,7 @@ impl CurrentUntil {
 impl Handle {
     /// Whether the published users are current.
     pub(crate) fn users_are_current(&self) -> bool {
-        self.shared.current_until.holds()
+        self.shared.users_current_until.is_in_future()
     }
 
     /// Waits until the published users are current, with the given certainty.
@@ -61,9 +61,9 @@ impl Handle {
 
         let request = AdminRequest::CheckUsers(certainty).into();
         // The check is the server's own request, so it does not depend on the rights of the client.
-        let node = self.clone().on_behalf_of(Caller::Node);
+        let with_all_rights = self.clone().on_behalf_of(Caller::Node);
         // The future is boxed, so that the future of every other request stays small.
-        Box::pin(node.ask(&self.shared.clients, &request, ReplyLimit::ANY)).await?;
+        Box::pin(with_all_rights.ask(&self.shared.clients, &request, ReplyLimit::ANY)).await?;
         Ok(())
     }
 
@@ -88,36 +88,7 @@ impl Handle {
 /// Describes how a request changes the cluster itself, if it does.
 fn describe_change(request: &Request) -> Option<String> {
     match request {
-        Request::Admin(request) => match request {
-            AdminRequest::Set { changes } => {
-                let changes: Vec<String> = changes
-                    .iter()
-                    .map(|(setting, value)| format!("{} = {value}", setting.spec().name))
-                    .collect();
-                Some(format!("set {}", changes.join(", ")))
-            }
-            AdminRequest::Compact => Some("compact".into()),
-            AdminRequest::FinalizeUpgrade => Some("finalize the upgrade".into()),
-            AdminRequest::TrustReplica(group) => {
-                Some(format!("trust this replica of group {}", group.0))
-            }
-            AdminRequest::FindLostShards | AdminRequest::CheckUsers(_) => None,
-            AdminRequest::RecoverShards(shards) => {
-                Some(format!("recover {} without a majority", text::count(shards.len(), "shard")))
-            }
-            AdminRequest::AddPeer { peer } => Some(format!("add member {peer}")),
-            AdminRequest::RemoveMember { node, force } => {
-                Some(format!("remove member {node}{}", if *force { " by force" } else { "" }))
-            }
-            AdminRequest::ChangeAuth(change) => Some(match change {
-                AuthChange::User { name, .. } => format!("change user {name}"),
-                AuthChange::RemoveUser(name) => format!("remove user {name}"),
-                AuthChange::Role { name, grants: Some(_) } => format!("change role {name}"),
-                AuthChange::Role { name, grants: None } => format!("remove role {name}"),
-                AuthChange::Enabled(true) => "require tokens".into(),
-                AuthChange::Enabled(false) => "stop requiring tokens".into(),
-            }),
-        },
+        Request::Admin(request) => describe_admin_change(request),
         Request::Causal { request: CausalRequest::Reshard(count), .. } => {
             Some(format!("divide the causal keyspace into {}", text::count(count, "shard")))
         }
@@ -132,4 +103,35 @@ fn describe_change(request: &Request) -> Option<String> {
         | Request::Strong { .. }
         | Request::Export(_) => None,
     }
+}
+
+fn describe_admin_change(request: &AdminRequest) -> Option<String> {
+    Some(match request {
+        AdminRequest::FindLostShards | AdminRequest::CheckUsers(_) => return None,
+        AdminRequest::Set { changes } => {
+            let changes: Vec<String> = changes
+                .iter()
+                .map(|(setting, value)| format!("{} = {value}", setting.spec().name))
+                .collect();
+            format!("set {}", changes.join(", "))
+        }
+        AdminRequest::Compact => "compact".into(),
+        AdminRequest::FinalizeUpgrade => "finalize the upgrade".into(),
+        AdminRequest::TrustReplica(group) => format!("trust this replica of group {}", group.0),
+        AdminRequest::RecoverShards(shards) => {
+            format!("recover {} without a majority", text::count(shards.len(), "shard"))
+        }
+        AdminRequest::AddPeer { peer } => format!("add member {peer}"),
+        AdminRequest::RemoveMember { node, force } => {
+            format!("remove member {node}{}", if *force { " by force" } else { "" })
+        }
+        AdminRequest::ChangeAuth(change) => match change {
+            AuthChange::User { name, .. } => format!("change user {name}"),
+            AuthChange::RemoveUser(name) => format!("remove user {name}"),
+            AuthChange::Role { name, grants: Some(_) } => format!("change role {name}"),
+            AuthChange::Role { name, grants: None } => format!("remove role {name}"),
+            AuthChange::Enabled(true) => "require tokens".into(),
+            AuthChange::Enabled(false) => "stop requiring tokens".into(),
+        },
+    })
 }

@@ -20,6 +20,9 @@ use std::path::Path;
 /// The most that the default may be, in MiB. Beyond it, only the cache and the shares of clients grow.
 const DEFAULT_MIB_MAX: u32 = 4_096;
 
+/// The default if the machine's memory is unknown, as it is outside Linux. 1 GiB suits most machines.
+const FALLBACK_BYTES: u64 = 1 << 30;
+
 /// What a connection may take, with one request whose body and answer are small.
 const CONNECTION_BYTES: u64 = 64 << 10;
 
@@ -90,8 +93,7 @@ impl Budget {
 
 /// The default budget in MiB. `read` returns the content of a file, if it exists.
 fn default_mib(read: impl Fn(&Path) -> Option<String>) -> u32 {
-    // Only Linux has this file. 1 GiB suits most machines with other systems.
-    let of_machine = machine_kib(&read).map_or(1 << 30, |kib| kib.saturating_mul(1_024) / 4);
+    let of_machine = machine_kib(&read).map_or(FALLBACK_BYTES, |kib| kib.saturating_mul(1_024) / 4);
     let of_group = group_limit(&read).map_or(u64::MAX, |bytes| bytes / 4 * 3);
 
     let mib = of_machine.min(of_group) >> 20;

@@ -30,10 +30,11 @@ impl LargeReplyQueue {
         // read. The task wakes the caller, and keeps the lock for a few more yields. In that time, the caller encodes
         // its reply and the runtime polls its sockets.
         let queue = Arc::clone(&self.0);
-        let (begin, begun) = oneshot::channel();
+        let (give_turn, turn) = oneshot::channel();
         tokio::spawn(async move {
             let _guard = queue.lock().await;
-            if begin.send(()).is_ok() {
+            let caller_still_waits = give_turn.send(()).is_ok();
+            if caller_still_waits {
                 for _ in 0..SOCKET_POLLS {
                     yield_now().await;
                 }
@@ -41,7 +42,7 @@ impl LargeReplyQueue {
         });
 
         // This fails only while the process ends.
-        let _ = begun.await;
+        let _ = turn.await;
     }
 }
 

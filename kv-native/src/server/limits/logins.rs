@@ -23,14 +23,14 @@ const CLIENTS_MAX: usize = 10_000;
 #[derive(Debug)]
 pub(crate) struct Logins {
     /// The single permit to check a password.
-    checking: Arc<Pool>,
+    check_permit: Arc<Pool>,
     /// For each client, when all its failures will have been forgiven.
     forgiven: Mutex<BTreeMap<Client, Instant>>,
 }
 
 impl Default for Logins {
     fn default() -> Self {
-        Self { checking: Pool::new(1), forgiven: Mutex::default() }
+        Self { check_permit: Pool::new(1), forgiven: Mutex::default() }
     }
 }
 
@@ -40,12 +40,12 @@ impl Logins {
 
     /// Waits until a client's password may be checked; `None` if too many logins wait.
     pub(crate) async fn permit_to_check(&self, client: &Client) -> Option<Permit> {
-        self.checking.take_one(client, CHECK_WAIT).await
+        self.check_permit.take_one(client, CHECK_WAIT).await
     }
 
-    /// Whether a client may try a password now. The attempt counts as failed until [`Self::succeeded`] is called, so
-    /// hanging up does not help.
-    pub(crate) fn attempt(&self, client: &Client, now: Instant) -> bool {
+    /// Counts an attempt of a client, unless it has none left. Returns whether the client may try its password. The
+    /// attempt counts as failed until [`Self::succeeded`] is called, so hanging up does not help.
+    pub(crate) fn count_attempt(&self, client: &Client, now: Instant) -> bool {
         let mut forgiven = lock(&self.forgiven);
 
         // Make room by forgetting the client that would be forgiven first.
@@ -84,10 +84,10 @@ mod tests {
         let now = Instant::now();
         let guesser = Client::at([10, 0, 0, 1].into());
         let other = Client::at([10, 0, 0, 2].into());
-        let guesses = |now| (0..100).filter(|_| logins.attempt(&guesser, now)).count();
+        let guesses = |now| (0..100).filter(|_| logins.count_attempt(&guesser, now)).count();
         assert_eq!([now, now, now + Logins::PAUSE].map(guesses), [10, 0, 1]);
         for _ in 0..100 {
-            assert!(logins.attempt(&other, now));
+            assert!(logins.count_attempt(&other, now));
             logins.succeeded(&other);
         }
     }

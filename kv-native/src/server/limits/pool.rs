@@ -17,6 +17,9 @@ use crate::server::mutex::lock;
 /// The core's pool. Each request in its queue is represented by the channel on which it awaits its permit.
 type State = admission::Pool<Sender<Permit>>;
 
+/// What a request holds before its first permit.
+const NOTHING_HELD: u64 = 0;
+
 /// Something that clients take and give back, in any unit.
 #[derive(Debug)]
 pub(crate) struct Pool(Mutex<State>);
@@ -40,7 +43,7 @@ impl Pool {
 
     /// Takes one unit for a request that holds none yet, if it fits now.
     pub(crate) fn try_take_one(self: &Arc<Self>, client: &Client) -> Option<Permit> {
-        self.try_take(client, 1, 0)
+        self.try_take(client, 1, NOTHING_HELD)
     }
 
     /// Like [`Self::try_take_one`], but waits for at most `wait`.
@@ -49,18 +52,18 @@ impl Pool {
         client: &Client,
         wait: Duration,
     ) -> Option<Permit> {
-        self.take(client, 1, 0, wait).await
+        self.take(client, 1, NOTHING_HELD, wait).await
     }
 
-    /// Takes an amount if it fits now. `own` is what the same request holds already. The pool needs that number because
-    /// a client's only request may exceed the client's share.
+    /// Takes an amount if it fits now. `already_held` is what the same request has taken before. The pool needs that
+    /// number because a client's only request may exceed the client's share.
     pub(crate) fn try_take(
         self: &Arc<Self>,
         client: &Client,
         amount: u64,
-        own: u64,
+        already_held: u64,
     ) -> Option<Permit> {
-        let demand = Demand { client: client.clone(), amount, already_held: own };
+        let demand = Demand { client: client.clone(), amount, already_held };
         let is_taken = lock(&self.0).try_take(&demand);
         if is_taken { Some(self.permit(demand)) } else { None }
     }
@@ -70,10 +73,10 @@ impl Pool {
         self: &Arc<Self>,
         client: &Client,
         amount: u64,
-        own: u64,
+        already_held: u64,
         wait: Duration,
     ) -> Option<Permit> {
-        let demand = Demand { client: client.clone(), amount, already_held: own };
+        let demand = Demand { client: client.clone(), amount, already_held };
         let wait = micros(wait);
 
         // If the wait times out or this future is dropped, `waiting` takes the request out of the queue. The request is
@@ -89,7 +92,7 @@ impl Pool {
     /// Takes an amount whether or not it fits. This accounts for something that exists already.
     pub(crate) fn force(self: &Arc<Self>, client: &Client, amount: u64) -> Permit {
         lock(&self.0).force(client, amount);
-        self.permit(Demand { client: client.clone(), amount, already_held: 0 })
+        self.permit(Demand { client: client.clone(), amount, already_held: NOTHING_HELD })
     }
 
     pub(crate) fn used(&self) -> u64 {

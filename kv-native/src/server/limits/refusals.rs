@@ -40,11 +40,11 @@ const CAUSES: [(&str, &str); 8] = [
 
 /// The refusals of a process since its start.
 #[derive(Debug, Default)]
-pub(crate) struct Refusals(Mutex<[Tally; CAUSES.len()]>);
+pub(crate) struct Refusals(Mutex<[CauseCount; CAUSES.len()]>);
 
 /// The refusals with one cause.
 #[derive(Debug, Default)]
-struct Tally {
+struct CauseCount {
     count: u64,
     /// When the last line was logged.
     logged_at: Option<Instant>,
@@ -55,7 +55,8 @@ struct Tally {
 impl Refusals {
     /// Counts a refusal, and logs it unless one with the same cause was logged lately.
     pub(crate) fn count(&self, cause: Cause, client: &Client) {
-        if let Some(count) = self.add(cause, Instant::now()) {
+        let to_log = self.add(cause, Instant::now());
+        if let Some(count) = to_log {
             let (_name, text) = CAUSES[cause as usize];
             tracing::warn!(%client, count, "{text}");
         }
@@ -63,22 +64,22 @@ impl Refusals {
 
     /// The number of refusals, by the name of their cause.
     pub(crate) fn counts(&self) -> BTreeMap<String, u64> {
-        let tallies = lock(&self.0);
+        let by_cause = lock(&self.0);
         let names = CAUSES.iter().map(|(name, _text)| name.to_string());
-        names.zip(tallies.iter().map(|tally| tally.count)).collect()
+        names.zip(by_cause.iter().map(|of_cause| of_cause.count)).collect()
     }
 
     /// Counts a refusal. If a log line is due, returns the number of refusals since the last line.
     fn add(&self, cause: Cause, now: Instant) -> Option<u64> {
-        let tally = &mut lock(&self.0)[cause as usize];
-        tally.count += 1;
-        if tally.logged_at.is_some_and(|at| now < at + LOG_INTERVAL) {
+        let of_cause = &mut lock(&self.0)[cause as usize];
+        of_cause.count += 1;
+        if of_cause.logged_at.is_some_and(|at| now < at + LOG_INTERVAL) {
             return None;
         }
 
-        let unlogged = tally.count - tally.logged_count;
-        tally.logged_at = Some(now);
-        tally.logged_count = tally.count;
+        let unlogged = of_cause.count - of_cause.logged_count;
+        of_cause.logged_at = Some(now);
+        of_cause.logged_count = of_cause.count;
         Some(unlogged)
     }
 }

@@ -26,11 +26,11 @@ use crate::server::mutex::lock;
 const MEMORY_WAIT: Duration = Duration::from_secs(1);
 
 /// The bytes that come with a slot.
-const INCLUDED: u64 = with_copies(8 << 10);
+const INCLUDED_BYTES: u64 = with_copies(8 << 10);
 
 /// The bytes that come with a slot of [`Class::Control`], which is for probes, the status and changes of the cluster.
 /// All bodies of that class fit into them.
-const INCLUDED_FOR_CONTROL: u64 = with_copies(64 << 10);
+const INCLUDED_BYTES_FOR_CONTROL: u64 = with_copies(64 << 10);
 
 /// The memory that keys and values of this size take on their way through the process: as they arrive, decoded, and
 /// encoded again for a client, a link or the log.
@@ -96,18 +96,25 @@ impl Reservation {
 
     /// An empty reservation for a request that has a slot. `claim` names the request's client and its class.
     pub(crate) fn new(limits: &Arc<Limits>, claim: &Claim) -> Self {
-        let included = if claim.class == Class::Control { INCLUDED_FOR_CONTROL } else { INCLUDED };
+        let included =
+            if claim.class == Class::Control { INCLUDED_BYTES_FOR_CONTROL } else { INCLUDED_BYTES };
         Self::including(included, limits, &claim.client)
     }
 
     /// An empty reservation for what the process does by itself.
     pub(crate) fn own(limits: &Arc<Limits>) -> Self {
-        Self::including(INCLUDED, limits, &Client::Own)
+        Self::including(INCLUDED_BYTES, limits, &Client::Own)
     }
 
-    /// A separate, empty reservation of the same client, for data that is dropped before the request ends. Its first
-    /// `included` bytes are not taken from the pool, because the caller has accounted for them.
-    pub(crate) fn part(&self, included: u64) -> Self {
+    /// A separate, empty reservation of the same client, for data that is dropped before the request ends. All its
+    /// bytes come from the pool.
+    pub(crate) fn separate(&self) -> Self {
+        self.separate_including(0)
+    }
+
+    /// Like [`Self::separate`], but the first `included` bytes are not taken from the pool, because the caller has
+    /// accounted for them.
+    pub(crate) fn separate_including(&self, included: u64) -> Self {
         Self::including(included, &self.0.limits, &self.0.client)
     }
 
@@ -238,7 +245,8 @@ impl Reservation {
 
     /// Reserves more bytes if they are free now. A failure is not counted, because the caller may do without them.
     pub(crate) fn try_grow(&self, bytes: u64) -> Result<(), Shortage> {
-        if let Source::Pool { held } = self.use_included_or_check_limit(bytes)? {
+        let source = self.use_included_or_check_limit(bytes)?;
+        if let Source::Pool { held } = source {
             let permit = self.limits().memory.try_take(self.client(), bytes, held);
             self.add_permit(permit.ok_or(Shortage::Busy)?);
         }
@@ -252,7 +260,7 @@ impl Reservation {
 
     /// Call this when the reservation holds an answer whose size grows with the stored data. If the answer takes over
     /// three quarters of what a request may have, `kv status` warns before such answers begin to fail.
-    pub(crate) fn note_answer(&self) {
+    pub(crate) fn warn_if_answer_is_near_limit(&self) {
         let is_near_limit = self.left() < self.request_max() / 4;
         if is_near_limit {
             self.0.limits.note_near(NearLimit::Answer);
@@ -262,7 +270,8 @@ impl Reservation {
     /// Counts bytes that exist already, whether or not they fit.
     pub(crate) fn force(&self, bytes: u64) {
         // An error means that the request is over its limit. The bytes exist anyway, so the pool must count them.
-        if self.use_included_or_check_limit(bytes) != Ok(Source::Included) {
+        let source = self.use_included_or_check_limit(bytes);
+        if source != Ok(Source::Included) {
             self.add_permit(self.limits().memory.force(self.client(), bytes));
         }
     }

@@ -19,28 +19,28 @@ pub(crate) fn now() -> Mono {
     CLOCK.mono()
 }
 
-/// A request that may have to wait for a `T`. If it is dropped while it waits, it closes its channel, and then calls
+/// A request that may have to wait for a grant. If it is dropped while it waits, it closes its channel, and then calls
 /// `withdraw` to leave the queue.
-pub(super) struct Waiting<T, F: Fn()> {
-    /// Receives the `T`; `None` unless the request is queued.
-    granted: Option<Receiver<T>>,
-    withdraw: F,
+pub(super) struct Waiting<Grant, Withdraw: Fn()> {
+    /// Receives the grant; `None` unless the request is queued.
+    granted: Option<Receiver<Grant>>,
+    withdraw: Withdraw,
 }
 
-impl<T, F: Fn()> Waiting<T, F> {
-    pub(super) fn new(withdraw: F) -> Self {
+impl<Grant, Withdraw: Fn()> Waiting<Grant, Withdraw> {
+    pub(super) fn new(withdraw: Withdraw) -> Self {
         Self { granted: None, withdraw }
     }
 
     /// Begins to wait. The returned sender stands for the request in its queue.
-    pub(super) fn begin(&mut self) -> Sender<T> {
-        let (grant, granted) = oneshot::channel();
+    pub(super) fn begin(&mut self) -> Sender<Grant> {
+        let (sender, granted) = oneshot::channel();
         self.granted = Some(granted);
-        grant
+        sender
     }
 
-    /// Returns the `T`, at once or within `wait`; `None` if the request was refused or has waited in vain.
-    pub(super) async fn end(mut self, decision: Decision<T>, wait: Micros) -> Option<T> {
+    /// Returns the grant, at once or within `wait`; `None` if the request was refused or has waited in vain.
+    pub(super) async fn end(mut self, decision: Decision<Grant>, wait: Micros) -> Option<Grant> {
         if let Decision::Granted(value) = decision {
             return Some(value);
         }
@@ -54,7 +54,7 @@ impl<T, F: Fn()> Waiting<T, F> {
     }
 }
 
-impl<T, F: Fn()> Drop for Waiting<T, F> {
+impl<Grant, Withdraw: Fn()> Drop for Waiting<Grant, Withdraw> {
     fn drop(&mut self) {
         if let Some(granted) = self.granted.take() {
             // The channel is closed first, because `withdraw` recognizes the request by its closed channel.

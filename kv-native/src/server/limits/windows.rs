@@ -62,10 +62,10 @@ impl Windows {
             let decision = admission.enter(client, ticket, now(), || waiting.begin());
             (decision, admission.wait(&ticket))
         };
-        waiting.end(decision.map(|place| self.guard(place)), wait).await
+        waiting.end(decision.map(|place| self.guard_of(place)), wait).await
     }
 
-    fn guard(self: &Arc<Self>, place: Place) -> Admitted {
+    fn guard_of(self: &Arc<Self>, place: Place) -> Admitted {
         Admitted { windows: Arc::clone(self), place, reply_bytes: None }
     }
 
@@ -73,7 +73,7 @@ impl Windows {
     fn wake(self: &Arc<Self>, admitted: Vec<(Sender<Admitted>, Place)>) {
         for (waiter, place) in admitted {
             // If the request has ended meanwhile, this gives up the place.
-            let _ = waiter.send(self.guard(place));
+            let _ = waiter.send(self.guard_of(place));
         }
     }
 }
@@ -85,7 +85,7 @@ impl Admitted {
     }
 
     /// Notes the size of the reply, which the window learns when the place is given up.
-    pub(crate) fn succeed(&mut self, reply_bytes: u64) {
+    pub(crate) fn note_reply_size(&mut self, reply_bytes: u64) {
         self.reply_bytes = Some(reply_bytes);
     }
 }

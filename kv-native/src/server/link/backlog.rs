@@ -20,7 +20,7 @@ pub(crate) struct Backlog {
     /// The weight of all waiting messages.
     bytes: AtomicU64,
     /// The weight of the copies among them.
-    copies: AtomicU64,
+    copies_weight: AtomicU64,
     /// The bytes that were sent so far. This shows whether the link makes progress.
     sent: AtomicU64,
 }
@@ -31,14 +31,14 @@ pub(crate) struct Outgoing {
     /// How many messages the frame has.
     pub(crate) messages: usize,
     /// The weight of the copies among these messages.
-    pub(crate) copies: u64,
+    pub(crate) copies_weight: u64,
 }
 
 impl Outgoing {
     /// A frame of one message.
     pub(crate) fn single(bytes: Bytes, is_copy: bool) -> Self {
-        let copies = if is_copy { weight_of(bytes.len(), 1) } else { 0 };
-        Self { bytes, messages: 1, copies }
+        let copies_weight = if is_copy { weight_of(bytes.len(), 1) } else { 0 };
+        Self { bytes, messages: 1, copies_weight }
     }
 }
 
@@ -47,7 +47,7 @@ impl Outgoing {
 pub(crate) struct Queued {
     pub(crate) bytes: Bytes,
     weight: u64,
-    copies: u64,
+    copies_weight: u64,
     backlog: Arc<Backlog>,
 }
 
@@ -58,17 +58,17 @@ pub(crate) fn weight_of(bytes: usize, messages: usize) -> u64 {
 
 impl Backlog {
     pub(crate) fn add(self: &Arc<Self>, frame: Outgoing) -> Queued {
-        let Outgoing { bytes, messages, copies } = frame;
+        let Outgoing { bytes, messages, copies_weight } = frame;
         let weight = weight_of(bytes.len(), messages);
         self.bytes.fetch_add(weight, Relaxed);
-        self.copies.fetch_add(copies, Relaxed);
-        Queued { bytes, weight, copies, backlog: Arc::clone(self) }
+        self.copies_weight.fetch_add(copies_weight, Relaxed);
+        Queued { bytes, weight, copies_weight, backlog: Arc::clone(self) }
     }
 
     pub(crate) fn counts(&self) -> links::Backlog {
         links::Backlog {
             bytes: self.bytes.load(Relaxed),
-            copies: self.copies.load(Relaxed),
+            copies: self.copies_weight.load(Relaxed),
             sent: self.sent.load(Relaxed),
         }
     }
@@ -84,6 +84,6 @@ impl Queued {
 impl Drop for Queued {
     fn drop(&mut self) {
         self.backlog.bytes.fetch_sub(self.weight, Relaxed);
-        self.backlog.copies.fetch_sub(self.copies, Relaxed);
+        self.backlog.copies_weight.fetch_sub(self.copies_weight, Relaxed);
     }
 }

@@ -22,7 +22,7 @@ pub(crate) struct Gathered {
     frame: Vec<u8>,
     messages: usize,
     /// The memory of the messages that carry writes to other replicas, in bytes. The link's backlog counts these apart.
-    copies: u64,
+    copies_weight: u64,
 }
 
 impl Gathered {
@@ -47,7 +47,7 @@ impl Gathered {
 
         self.messages += 1;
         if envelope.message.is_copy() {
-            self.copies += weight_of(length, 1);
+            self.copies_weight += weight_of(length, 1);
         }
         None
     }
@@ -63,11 +63,11 @@ impl Gathered {
     /// Takes the frame. `None` if it has no message.
     pub(crate) fn take(&mut self) -> Option<Outgoing> {
         let messages = take(&mut self.messages);
-        let copies = take(&mut self.copies);
+        let copies_weight = take(&mut self.copies_weight);
         // The bytes are copied out: the result then takes no more memory than the backlog counts, and the buffer stays
         // in the processor's cache.
         let frame = if messages > 0 {
-            Some(Outgoing { bytes: Bytes::copy_from_slice(&self.frame), messages, copies })
+            Some(Outgoing { bytes: Bytes::copy_from_slice(&self.frame), messages, copies_weight })
         } else {
             None
         };

@@ -28,6 +28,27 @@ struct Counts {
     dropped: AtomicU64,
 }
 
+impl Counts {
+    fn on_line_written(&self) {
+        // The report of dropped lines goes through the queue, too. So it waits until the queue is empty: the count is
+        // then 1, because it still includes the line that was just written.
+        let was_last = *lock(&self.unwritten) == 1;
+        if was_last {
+            self.report_dropped();
+        }
+
+        *lock(&self.unwritten) -= 1;
+        self.written.notify_all();
+    }
+
+    fn report_dropped(&self) {
+        let dropped = self.dropped.swap(0, Ordering::Relaxed);
+        if dropped > 0 {
+            tracing::warn!("{dropped} log lines were dropped; the log was read too slowly");
+        }
+    }
+}
+
 impl LogQueue {
     /// Starts the thread that writes the lines to `output`.
     pub(super) fn start(mut output: impl Write + Send + 'static) -> io::Result<Self> {
@@ -39,21 +60,7 @@ impl LogQueue {
             for line in waiting {
                 // There is no other place to report a failure.
                 let _ = output.write_all(&line);
-
-                // The report of dropped lines goes through this queue, too. So it waits until the queue is empty: the
-                // count is then 1, because it still includes the line that was just written.
-                let is_last = *lock(&counts.unwritten) == 1;
-                if is_last {
-                    let dropped = counts.dropped.swap(0, Ordering::Relaxed);
-                    if dropped > 0 {
-                        tracing::warn!(
-                            "{dropped} log lines were dropped; the log was read too slowly"
-                        );
-                    }
-                }
-
-                *lock(&counts.unwritten) -= 1;
-                counts.written.notify_all();
+                counts.on_line_written();
             }
         })?;
         Ok(queue)
@@ -70,7 +77,8 @@ impl LogQueue {
 impl Write for &LogQueue {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let mut unwritten = lock(&self.counts.unwritten);
-        if self.lines.try_send(line.to_vec()).is_ok() {
+        let is_queued = self.lines.try_send(line.to_vec()).is_ok();
+        if is_queued {
             *unwritten += 1;
         } else {
             self.counts.dropped.fetch_add(1, Ordering::Relaxed);

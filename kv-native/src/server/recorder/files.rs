@@ -21,7 +21,7 @@ pub(super) struct Files {
     /// The size of the current file.
     bytes: usize,
     /// The last record of the current file, if this process has written all of it.
-    last: Option<Record>,
+    last_written: Option<Record>,
     has_warned: bool,
 }
 
@@ -39,13 +39,20 @@ impl Files {
             records += 1;
             visit(record);
         }
-        Self { earlier, current, records, bytes: lines.len(), last: None, has_warned: false }
+        Self {
+            earlier,
+            current,
+            records,
+            bytes: lines.len(),
+            last_written: None,
+            has_warned: false,
+        }
     }
 
     /// Appends a record. Only the first failure is logged.
     pub(super) fn append(&mut self, record: Record) {
         match self.write(&record) {
-            Ok(()) => self.last = Some(record),
+            Ok(()) => self.last_written = Some(record),
             Err(_) if self.has_warned => {}
             Err(error) => {
                 self.has_warned = true;
@@ -58,24 +65,24 @@ impl Files {
     }
 
     fn write(&mut self, record: &Record) -> io::Result<()> {
-        // A line leaves out what has not changed since `last`, the record in the line before. If that line may be
-        // missing from this file, `last` is `None` and the new line is written in full. This happens after a failed
-        // write (hence `take`), after somebody has deleted the file, and at the start of a new file.
-        let mut last = self.last.take();
-        if last.is_some() && !self.current.exists() {
-            last = None;
+        // A line leaves out what has not changed since the line before. If that line may be missing from this file,
+        // `previous` is `None` and the new line is written in full. This happens after a failed write (hence `take`),
+        // after somebody has deleted the file, and at the start of a new file.
+        let mut previous = self.last_written.take();
+        if previous.is_some() && !self.current.exists() {
+            previous = None;
         }
 
         let is_full = RECORDS_MAX <= self.records || BYTES_MAX <= self.bytes;
         if is_full {
             self.records = 0;
             self.bytes = 0;
-            last = None;
+            previous = None;
             fs::rename(&self.current, &self.earlier)?;
         }
 
-        let mut line = record.line_after(last.as_ref());
-        if last.is_none() {
+        let mut line = record.line_after(previous.as_ref());
+        if previous.is_none() {
             // A crash or a failed write may have left half a line, which must not run into this one.
             line.insert(0, b'\n');
         }

@@ -26,7 +26,7 @@ use super::{Key, Security, tls_error};
 use crate::server::link::ReadMarker;
 
 /// The first byte of a TLS handshake. No HTTP request begins with it.
-const HANDSHAKE: u8 = 22;
+const TLS_FIRST_BYTE: u8 = 22;
 
 /// How long a handshake may take.
 const HANDSHAKE_WAIT: Duration = Duration::from_secs(10);
@@ -58,19 +58,20 @@ pub(crate) enum Wire {
 }
 
 impl Wire {
-    /// Detects the protocol at the first read. `report` gets the result before any byte is returned.
+    /// Detects the protocol at the first read. `set_channel` gets the result before any byte is returned.
     pub(crate) fn new(
         stream: ReadMarker,
         from: SocketAddr,
         security: Arc<Security>,
-        report: impl FnOnce(Channel) + Send + 'static,
+        set_channel: impl FnOnce(Channel) + Send + 'static,
     ) -> Self {
         Self::Opening(Box::pin(async move {
             let mut first = [0];
             // `peek` leaves the byte in the socket, for TLS or HTTP to read.
             let peeked = stream.stream.peek(&mut first).await?;
-            if peeked == 0 || first[0] != HANDSHAKE {
-                report(Channel::Plain);
+            let begins_tls = peeked > 0 && first[0] == TLS_FIRST_BYTE;
+            if !begins_tls {
+                set_channel(Channel::Plain);
                 return Ok(Self::Plain(stream));
             }
 
@@ -79,7 +80,7 @@ impl Wire {
                 return Err(io::ErrorKind::TimedOut.into());
             };
             let (channel, stream) = opened?;
-            report(channel);
+            set_channel(channel);
             Ok(Self::Secure(Box::new(stream)))
         }))
     }

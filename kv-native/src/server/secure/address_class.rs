@@ -44,18 +44,21 @@ impl Reach {
     /// counts as private, because usually only its own network can resolve it.
     #[must_use]
     pub fn of_host(host: &str) -> Self {
-        let number = host.trim_start_matches('[').trim_end_matches(']');
-        match number.parse::<IpAddr>() {
-            // `0.0.0.0` and the machine's own addresses count as `Loopback`, too. A socket can be bound only to an own
-            // address, so a trial on any free port (0) finds that out without sending anything.
-            Ok(address) if address.is_unspecified() || UdpSocket::bind((address, 0)).is_ok() => {
-                Self::Loopback
-            }
+        let unbracketed = host.trim_start_matches('[').trim_end_matches(']');
+        match unbracketed.parse::<IpAddr>() {
+            Ok(address) if address.is_unspecified() || is_own_address(address) => Self::Loopback,
             Ok(address) => Self::of(address),
             Err(_) if is_local_name(host) => Self::Loopback,
             Err(_) => Self::Private,
         }
     }
+}
+
+/// Whether an address belongs to this machine. A socket can be bound only to such an address, so a trial finds that out
+/// without sending anything.
+fn is_own_address(address: IpAddr) -> bool {
+    let any_free_port = 0;
+    UdpSocket::bind((address, any_free_port)).is_ok()
 }
 
 /// The clients that `--plain-http-from` lets in.

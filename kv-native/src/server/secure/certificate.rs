@@ -58,27 +58,27 @@ pub(super) struct ServerCertificate {
 
 /// Reads a certificate chain, its private key, and the authorities that sign the certificates of clients, all in PEM.
 ///
-/// The result also has the bytes of the files. The caller compares them with the previous ones, and logs the result's
-/// `change` if they differ. A certificate outside its validity period is accepted, with a `warning`.
+/// The result also has the bytes of the files. The caller compares them with the previous ones, and logs the
+/// `reload_message` if they differ. A certificate outside its validity period is accepted, with a `warning`.
 pub(super) fn read(
     chain: &Path,
     key: &Path,
     authorities: Option<&Path>,
 ) -> Result<Loaded<ServerCertificate>, String> {
-    let bytes = |path: &Path| {
+    let read_file = |path: &Path| {
         std::fs::read(path).map_err(|error| format!("{} cannot be read: {error}", path.display()))
     };
-    let chain_text = bytes(chain)?;
-    let key_text = bytes(key)?;
-    let no_pem = |path: &Path, what: &str, error: &dyn std::fmt::Display| {
+    let chain_text = read_file(chain)?;
+    let key_text = read_file(key)?;
+    let not_pem_error = |path: &Path, what: &str, error: &dyn std::fmt::Display| {
         format!("{} contains no {what} in PEM format: {error}", path.display())
     };
 
     let certificates: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(&chain_text)
         .collect::<Result<_, _>>()
-        .map_err(|error| no_pem(chain, "certificate", &error))?;
+        .map_err(|error| not_pem_error(chain, "certificate", &error))?;
     let Some(first) = certificates.first() else {
-        return Err(no_pem(chain, "certificate", &"no certificate found"));
+        return Err(not_pem_error(chain, "certificate", &"no certificate found"));
     };
     let warning = validity_problem(first).map(|problem| {
         format!("the certificate {} {problem}; clients will reject it", chain.display())
@@ -89,19 +89,19 @@ pub(super) fn read(
         .map(|certificate| expiry(&certificate))
         .min();
 
-    let private = PrivateKeyDer::from_pem_slice(&key_text)
-        .map_err(|error| no_pem(key, "private key", &error))?;
-    let authorities_text = authorities.map(bytes).transpose()?.unwrap_or_default();
+    let private_key = PrivateKeyDer::from_pem_slice(&key_text)
+        .map_err(|error| not_pem_error(key, "private key", &error))?;
+    let authorities_text = authorities.map(read_file).transpose()?.unwrap_or_default();
     let verifier = match authorities {
         None => WebPkiClientVerifier::no_client_auth(),
         Some(path) => client_verifier(&authorities_text)
-            .map_err(|error| no_pem(path, "certificate authority", &error))?,
+            .map_err(|error| not_pem_error(path, "certificate authority", &error))?,
     };
 
     let config = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .and_then(|config| {
-            config.with_client_cert_verifier(verifier).with_single_cert(certificates, private)
+            config.with_client_cert_verifier(verifier).with_single_cert(certificates, private_key)
         });
     let mut config = config.map_err(|error| match error {
         Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {
@@ -115,7 +115,7 @@ pub(super) fn read(
     Ok(Loaded {
         bytes: [chain_text, key_text, authorities_text].concat(),
         value: Arc::new(ServerCertificate { config: Arc::new(config), expires }),
-        change: match authorities {
+        reload_message: match authorities {
             None => format!("clients now get the new certificate {}", chain.display()),
             Some(path) => format!(
                 "reloaded the certificate {} and the client authorities {}",

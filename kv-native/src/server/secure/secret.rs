@@ -19,7 +19,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::digest::{SHA256, digest};
-use ring::hkdf::{HKDF_SHA256, Salt};
+use ring::hkdf::{HKDF_SHA256, Prk, Salt};
 use ring::hmac;
 use rustix::process::{getegid, geteuid};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -56,6 +56,9 @@ const PKCS8_HEAD: [u8; 16] = [48, 46, 2, 1, 0, 48, 5, 6, 3, 43, 101, 112, 4, 34,
 /// The permission bits that a private file must not have: its group may only read it, and others may do nothing.
 const FORBIDDEN_MODE: u32 = 0o037;
 
+/// The permissions of a new secret file.
+const OWNER_ONLY_MODE: u32 = 0o600;
+
 /// The public key derived from a secret.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Key(CertificateDer<'static>);
@@ -81,8 +84,13 @@ impl KeyRing {
         let key_ring = Self::of(&secrets)
             .map_err(|error| format!("cannot derive keys from the cluster secret: {error}"))?;
         let names: Vec<String> = key_ring.keys.iter().map(Key::to_string).collect();
-        let change = format!("the cluster secrets are now {}", names.join(", "));
-        Ok(Loaded { bytes: text.into_bytes(), value: Arc::new(key_ring), change, warning: None })
+        let reload_message = format!("the cluster secrets are now {}", names.join(", "));
+        Ok(Loaded {
+            bytes: text.into_bytes(),
+            value: Arc::new(key_ring),
+            reload_message,
+            warning: None,
+        })
     }
 
     /// The TLS configuration with which a command proves that it knows the secrets in a file.
@@ -92,7 +100,8 @@ impl KeyRing {
 
     /// Derives the keys of these secrets. The first secret is the one that this node uses.
     fn of(secrets: &[&str]) -> Result<Self, Error> {
-        let pairs = secrets.iter().map(|secret| pair_of(secret)).collect::<Result<Vec<_>, _>>()?;
+        let pairs =
+            secrets.iter().map(|secret| key_pair_of(secret)).collect::<Result<Vec<_>, _>>()?;
         let keys: Vec<Key> =
             pairs.iter().flat_map(|pair| pair.cert.first()).cloned().map(Key).collect();
         let own = Arc::new(pairs.into_iter().next().ok_or(Error::NoCertificatesPresented)?);
@@ -157,25 +166,28 @@ impl fmt::Debug for Key {
     }
 }
 
+/// The first step of HKDF (RFC 5869), which condenses a secret. `expand` then yields an unrelated key for each label.
+fn extract(secret: &str) -> Prk {
+    Salt::new(HKDF_SHA256, b"kv cluster secret").extract(secret.as_bytes())
+}
+
 /// Derives the key that signs causal contexts.
 fn context_key_of(secret: &str) -> Result<hmac::Key, Error> {
-    // The secret and the salt are the same as in `pair_of`. The label below differs, which makes the keys unrelated.
-    let derived = Salt::new(HKDF_SHA256, b"kv cluster secret").extract(secret.as_bytes());
+    let derived = extract(secret);
     let key = derived.expand(&[b"causal contexts"], hmac::HMAC_SHA256).map(hmac::Key::from);
     key.map_err(|_| Error::General("the key derivation failed".into()))
 }
 
 /// Derives the key pair of a secret.
-fn pair_of(secret: &str) -> Result<CertifiedKey, Error> {
+fn key_pair_of(secret: &str) -> Result<CertifiedKey, Error> {
     let failed = |_| Error::General("the key derivation failed".into());
-    // HKDF (RFC 5869) turns a secret into keys: `extract` condenses the secret, and `expand` yields one key per label.
-    let derived = Salt::new(HKDF_SHA256, b"kv cluster secret").extract(secret.as_bytes());
+    let derived = extract(secret);
 
     // The private key in PKCS #8: the fixed head, and then 32 derived bytes.
-    let mut der = [0; 48];
-    der[..16].copy_from_slice(&PKCS8_HEAD);
+    let mut der = [0; PKCS8_HEAD.len() + 32];
+    der[..PKCS8_HEAD.len()].copy_from_slice(&PKCS8_HEAD);
     let expanded = derived.expand(&[b"links between nodes"], HKDF_SHA256).map_err(failed)?;
-    expanded.fill(&mut der[16..]).map_err(failed)?;
+    expanded.fill(&mut der[PKCS8_HEAD.len()..]).map_err(failed)?;
 
     let key = any_eddsa_type(&PrivatePkcs8KeyDer::from(der.as_slice()))?;
     // With raw public keys, the TLS library takes the public key in the place of a certificate.
@@ -270,18 +282,23 @@ pub(crate) fn create(path: Option<&Path>) -> Result<(String, bool), String> {
 
 /// Durably writes a file that only its owner can read.
 fn write_private(path: &Path, text: &str) -> io::Result<()> {
-    let mut file =
-        OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?;
+    let mut file = OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(OWNER_ONLY_MODE)
+        .open(path)?;
     // `mode` applies only if the file is new.
-    file.set_permissions(Permissions::from_mode(0o600))?;
+    file.set_permissions(Permissions::from_mode(OWNER_ONLY_MODE))?;
     file.write_all(text.as_bytes())?;
     file.sync_all()
 }
 
 /// Accepts peers that authenticate with one of the keys.
 ///
-/// The TLS library asks in two steps. `check` tests that the peer's public key is an accepted one. `verify` tests the
-/// peer's signature of the handshake, which proves that the peer has the private key, and so knows the secret.
+/// The TLS library asks in two steps. `check_key` tests that the peer's public key is an accepted one.
+/// `check_signature` tests the peer's signature of the handshake, which proves that the peer has the private key, and
+/// so knows the secret.
 #[derive(Debug)]
 struct Verifier {
     keys: Vec<Key>,
@@ -289,7 +306,7 @@ struct Verifier {
 }
 
 impl Verifier {
-    fn check(&self, key: &CertificateDer<'_>) -> Result<(), Error> {
+    fn check_key(&self, key: &CertificateDer<'_>) -> Result<(), Error> {
         if self.keys.iter().any(|known| known.0 == *key) {
             Ok(())
         } else {
@@ -297,7 +314,7 @@ impl Verifier {
         }
     }
 
-    fn verify(
+    fn check_signature(
         &self,
         message: &[u8],
         key: &CertificateDer<'_>,
@@ -317,7 +334,7 @@ impl ServerCertVerifier for Verifier {
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.check(key).map(|()| ServerCertVerified::assertion())
+        self.check_key(key).map(|()| ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -336,7 +353,7 @@ impl ServerCertVerifier for Verifier {
         key: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.verify(message, key, signature)
+        self.check_signature(message, key, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -359,7 +376,7 @@ impl ClientCertVerifier for Verifier {
         _: &[CertificateDer<'_>],
         _: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.check(key).map(|()| ClientCertVerified::assertion())
+        self.check_key(key).map(|()| ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -378,7 +395,7 @@ impl ClientCertVerifier for Verifier {
         key: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.verify(message, key, signature)
+        self.check_signature(message, key, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

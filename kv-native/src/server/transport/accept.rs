@@ -13,7 +13,7 @@ use futures_util::{SinkExt, StreamExt};
 use kv_core::peers::links::CloseReason;
 use tokio_tungstenite::tungstenite;
 
-use super::{ConnectionError, Frame, Out, READ_BYTES, Transport, Trust};
+use super::{ConnectionError, READ_BYTES, ReceivedFrame, SentFrame, Transport, Trust};
 use crate::server::connections::Peer;
 use crate::server::link::FRAME_BYTES_MAX;
 use crate::server::secure::Channel;
@@ -38,53 +38,53 @@ impl Transport {
         };
 
         let (sink, stream) = socket.split();
-        let mut stream = stream.map(|message| message.map(frame).map_err(error_of));
+        let mut stream = stream.map(|message| message.map(frame_of).map_err(error_of));
         let mut sink = sink
             .sink_map_err(|error| error.to_string())
-            .with(|out| ready(Ok::<_, String>(message(out))));
+            .with(|out| ready(Ok::<_, String>(message_of(out))));
 
         let (greeting, handshake_lock) =
             match self.greeter.greet_back(&who, &mut sink, &mut stream).await {
                 Ok(greeted) => greeted,
                 Err(error) => {
-                    self.report(&who, &trust, &error);
+                    self.report_end(&who, &trust, &error);
                     return;
                 }
             };
 
         // While the link exists, its connection counts as in use, and is not closed to make room for clients.
         let is_known = true;
-        let _link = from.connection.begin(is_known);
+        let _in_use = from.connection.begin(is_known);
 
         // Other handshakes with this peer wait until the driver has decided about this one.
         let dialled_address = None;
-        let running = self.offer(&greeting, trust, dialled_address, &mut sink).await;
+        let link = self.offer(&greeting, trust, dialled_address, &mut sink).await;
         drop(handshake_lock);
 
-        if let Some(running) = running {
-            self.run(running, sink, stream, from.connection.has_read()).await;
+        if let Some(link) = link {
+            self.run(link, sink, stream, from.connection.has_read()).await;
         }
     }
 }
 
-fn message(out: Out) -> Message {
+fn message_of(out: SentFrame) -> Message {
     match out {
-        Out::Binary(bytes) => Message::Binary(bytes),
-        Out::Ping(number) => Message::Ping(Bytes::copy_from_slice(&number.to_be_bytes())),
-        Out::Close(reason) => {
+        SentFrame::Binary(bytes) => Message::Binary(bytes),
+        SentFrame::Ping(number) => Message::Ping(Bytes::copy_from_slice(&number.to_be_bytes())),
+        SentFrame::Close(reason) => {
             Message::Close(Some(CloseFrame { code: reason as u16, reason: reason.text().into() }))
         }
     }
 }
 
-fn frame(message: Message) -> Frame {
+fn frame_of(message: Message) -> ReceivedFrame {
     match message {
-        Message::Binary(bytes) => Frame::Binary(bytes),
-        Message::Ping(_) => Frame::Ping,
+        Message::Binary(bytes) => ReceivedFrame::Binary(bytes),
+        Message::Ping(_) => ReceivedFrame::Ping,
         Message::Pong(payload) => super::pong(&payload),
-        Message::Text(_) => Frame::Text,
+        Message::Text(_) => ReceivedFrame::Text,
         Message::Close(frame) => {
-            Frame::Close(frame.and_then(|frame| CloseReason::of_code(frame.code)))
+            ReceivedFrame::Close(frame.and_then(|frame| CloseReason::of_code(frame.code)))
         }
     }
 }

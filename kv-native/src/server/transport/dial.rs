@@ -34,7 +34,7 @@ use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 use tracing::{debug, info, warn};
 
 use super::handshake::{WHO, receive};
-use super::{ConnectionError, Frame, Out, READ_BYTES, Transport, Trust};
+use super::{ConnectionError, READ_BYTES, ReceivedFrame, SentFrame, Transport, Trust};
 use crate::server::clock::{SystemClock, duration};
 use crate::server::driver::Control;
 use crate::server::link::{FRAME_BYTES_MAX, LINK, ReadMarker, tune};
@@ -66,7 +66,8 @@ impl Transport {
     /// Dials an address that a client has named. The connection becomes a link unless there is already one to that
     /// node. Returns the hello of the node that answers.
     pub(crate) async fn dial(&self, address: &str) -> Result<Hello, DialError> {
-        self.dial_with(Trust::None, address, None).await
+        let any_node = None;
+        self.dial_with(Trust::None, address, any_node).await
     }
 
     /// Like [`Self::dial`]. If `expected` is given, any other node is refused, and the driver learns of a failure.
@@ -87,9 +88,8 @@ impl Transport {
         if let Err(error) = &result {
             self.counters.dials_failed.fetch_add(1, Ordering::Relaxed);
             if let Some(member) = expected {
-                // The driver's "refused" is TCP's: nothing listens at the address. It is not `DialError::Refused`.
-                let is_refused = matches!(error, DialError::NotListening(_));
-                self.handle.control(Control::DialFailed { member, is_refused });
+                let nothing_listens = matches!(error, DialError::NotListening(_));
+                self.handle.control(Control::DialFailed { member, nothing_listens });
             }
         }
         result
@@ -102,7 +102,7 @@ impl Transport {
         address: &str,
         expected: Option<NodeId>,
     ) -> Result<Hello, DialError> {
-        let found = look_up(address).await.map_err(DialError::NoSuchName)?;
+        let socket_addresses = look_up(address).await.map_err(DialError::NoSuchName)?;
         // The socket sets this flag whenever bytes arrive. The running link uses it to notice a silent peer.
         let has_read = Arc::<AtomicBool>::default();
         let status = self.handle.status();
@@ -112,7 +112,7 @@ impl Transport {
         let is_waking = expected.is_some_and(|member| status.waking.contains(&member));
         let tcp_wait =
             if is_waking { duration(links::connect_wait(&status.settings)) } else { DIAL_WAIT };
-        let connecting = self.connect(address, &found, tcp_wait, Arc::clone(&has_read));
+        let connecting = self.connect(address, &socket_addresses, tcp_wait, Arc::clone(&has_read));
         let Ok(connected) = timeout(DIAL_WAIT, connecting).await else {
             return Err(DialError::Unreachable(format!(
                 "{address} did not answer within {DIAL_WAIT:?}"
@@ -138,7 +138,6 @@ impl Transport {
 
         // A proof of the secret replaces the weaker reason for trust that the caller gave.
         let trust = key.map_or(trust, Trust::Secret);
-        // Convert between the WebSocket library's messages and the transport's own types, `Frame` and `Out`.
         let (sink, stream) = socket.split();
         let mut stream =
             stream.map(|message| message.map(frame_of).map_err(|error| super::error_of(&error)));
@@ -150,7 +149,7 @@ impl Transport {
             Err(ConnectionError::Myself) => return Err(DialError::Myself),
             Err(error @ ConnectionError::Lost(_)) => return Err(closed_error(address, &error)),
             Err(error) => {
-                self.report(address, &trust, &error);
+                self.report_end(address, &trust, &error);
                 return Err(DialError::Refused(format!("{address}: {error}")));
             }
         };
@@ -162,19 +161,19 @@ impl Transport {
         }
 
         // `None` means that the connection does not become the link. The dial still succeeds: the node has answered.
-        if let Some(running) = self.offer(&greeting, trust, Some(address), &mut sink).await {
+        if let Some(link) = self.offer(&greeting, trust, Some(address), &mut sink).await {
             let transport = self.clone();
-            tokio::spawn(async move { transport.run(running, sink, stream, &has_read).await });
+            tokio::spawn(async move { transport.run(link, sink, stream, &has_read).await });
         }
         Ok(greeting.hello)
     }
 
     /// The node that answers at an address, if any. This makes no link, so it disturbs none.
     pub(super) async fn who_is_at(&self, address: &str) -> Option<Replica> {
-        let found = look_up(address).await.ok()?;
+        let socket_addresses = look_up(address).await.ok()?;
         let asking = async {
             let (mut socket, _) =
-                self.connect(address, &found, DIAL_WAIT, Arc::default()).await.ok()?;
+                self.connect(address, &socket_addresses, DIAL_WAIT, Arc::default()).await.ok()?;
             // Sent in place of a hello, `WHO` asks the peer only to introduce itself.
             socket.send(Message::Binary(Bytes::from_static(WHO))).await.ok()?;
             let mut stream = socket
@@ -185,15 +184,15 @@ impl Transport {
         timeout(DIAL_WAIT, asking).await.ok()?
     }
 
-    /// Opens a WebSocket connection to an address, whose lookup has `found` these socket addresses. If the cluster has
-    /// a secret, also returns the key that the peer has authenticated with.
+    /// Opens a WebSocket connection to an address, which was looked up as `socket_addresses`. If the cluster has a
+    /// secret, also returns the key that the peer has authenticated with.
     async fn connect(
         &self,
         address: &str,
-        found: &[SocketAddr],
+        socket_addresses: &[SocketAddr],
         tcp_wait: Duration,
         has_read: Arc<AtomicBool>,
-    ) -> Result<(WebSocketStream<Box<dyn Wire>>, Option<Key>), DialError> {
+    ) -> Result<(WebSocketStream<Box<dyn ByteStream>>, Option<Key>), DialError> {
         if self.handle.status().requires_tokens() && self.security.key_ring().is_none() {
             return Err(DialError::Refused(
                 "this cluster has users, so its nodes need the cluster secret; start this node with --secret-file".into(),
@@ -201,7 +200,7 @@ impl Transport {
         }
 
         let stream = self
-            .connect_tcp(address, found, tcp_wait)
+            .connect_tcp(address, socket_addresses, tcp_wait)
             .await
             .map_err(|error| unreachable_error(address, &error))?;
         tune(&stream);
@@ -224,11 +223,11 @@ impl Transport {
     async fn connect_tcp(
         &self,
         address: &str,
-        found: &[SocketAddr],
+        socket_addresses: &[SocketAddr],
         wait: Duration,
     ) -> io::Result<TcpStream> {
         let Some(relay) = self.relay else {
-            let connected = timeout(wait, TcpStream::connect(found)).await;
+            let connected = timeout(wait, TcpStream::connect(socket_addresses)).await;
             return connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
         };
 
@@ -244,7 +243,7 @@ impl Transport {
         &self,
         address: &str,
         stream: ReadMarker,
-    ) -> Result<(Box<dyn Wire>, Option<Key>), DialError> {
+    ) -> Result<(Box<dyn ByteStream>, Option<Key>), DialError> {
         let Some(ring) = self.security.key_ring() else { return Ok((Box::new(stream), None)) };
 
         // Only the peer's key is verified, so any name will do.
@@ -259,9 +258,9 @@ impl Transport {
 }
 
 /// A byte stream, with or without TLS.
-trait Wire: AsyncRead + AsyncWrite + Unpin + Send {}
+trait ByteStream: AsyncRead + AsyncWrite + Unpin + Send {}
 
-impl<T: AsyncRead + AsyncWrite + Unpin + Send> Wire for T {}
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> ByteStream for T {}
 
 fn unreachable_error(address: &str, error: &io::Error) -> DialError {
     let message = format!("{address} cannot be reached: {error}");
@@ -355,23 +354,27 @@ pub(crate) async fn keep_dialling(transport: Transport, seeds: Vec<String>) {
         let result = ended.unwrap_or_else(|error| {
             Err(DialError::Unreachable(format!("dialling failed: {error}")))
         });
-        // A refusal is a failure that the operator must fix, so the node's status shows it. An unknown host name
-        // is shown there too, although the dialler only treats that address as unreachable.
-        let (outcome, refusal) = match &result {
-            Ok(hello) => (DialOutcome::Answered(hello.node), None),
-            Err(DialError::NoSuchName(reason)) => (DialOutcome::Unreachable, Some(reason.as_str())),
-            Err(DialError::Unreachable(_) | DialError::NotListening(_) | DialError::Reset(_)) => {
-                (DialOutcome::Unreachable, None)
-            }
-            Err(DialError::Refused(reason)) => (DialOutcome::Refused, Some(reason.as_str())),
-            Err(DialError::Myself) => (DialOutcome::Myself, None),
-        };
+        let (outcome, refusal) = outcome_and_refusal(&result);
         lock(&transport.refusals).on_dialled(Instant::now(), &address, refusal);
 
         let is_first_failure = dialler.on_ended(clock.mono(), &address, outcome);
         if let Err(error) = result {
             log_failed_dial(&error, is_first_failure);
         }
+    }
+}
+
+/// What the dialler learns from a dial, and the reason if the operator must fix something. The node's status shows that
+/// reason. It also shows an unknown host name, although the dialler only treats that address as unreachable.
+fn outcome_and_refusal(result: &Result<Hello, DialError>) -> (DialOutcome, Option<&str>) {
+    match result {
+        Ok(hello) => (DialOutcome::Answered(hello.node), None),
+        Err(DialError::NoSuchName(reason)) => (DialOutcome::Unreachable, Some(reason.as_str())),
+        Err(DialError::Unreachable(_) | DialError::NotListening(_) | DialError::Reset(_)) => {
+            (DialOutcome::Unreachable, None)
+        }
+        Err(DialError::Refused(reason)) => (DialOutcome::Refused, Some(reason.as_str())),
+        Err(DialError::Myself) => (DialOutcome::Myself, None),
     }
 }
 
@@ -399,34 +402,34 @@ pub(crate) async fn keep_checking_addresses(transport: Transport) {
 
         let target = check.target(status.hello.node, layout, status.linked.values());
         if let Some((member, address)) = target {
-            let found = transport.who_is_at(address).await;
-            check.on_ended(member, found.map(|replica| replica.node));
+            let answering = transport.who_is_at(address).await;
+            check.on_ended(member, answering.map(|replica| replica.node));
         }
         // Publish a copy of the results to the rest of the transport.
         *lock(&transport.address_check) = check;
     }
 }
 
-fn message_of(out: Out) -> Message {
+fn message_of(out: SentFrame) -> Message {
     match out {
-        Out::Binary(bytes) => Message::Binary(bytes),
-        Out::Ping(number) => Message::Ping(Bytes::copy_from_slice(&number.to_be_bytes())),
-        Out::Close(reason) => Message::Close(Some(CloseFrame {
+        SentFrame::Binary(bytes) => Message::Binary(bytes),
+        SentFrame::Ping(number) => Message::Ping(Bytes::copy_from_slice(&number.to_be_bytes())),
+        SentFrame::Close(reason) => Message::Close(Some(CloseFrame {
             code: CloseCode::from(reason as u16),
             reason: reason.text().into(),
         })),
     }
 }
 
-fn frame_of(message: Message) -> Frame {
+fn frame_of(message: Message) -> ReceivedFrame {
     match message {
-        Message::Binary(bytes) => Frame::Binary(bytes),
-        Message::Text(_) => Frame::Text,
+        Message::Binary(bytes) => ReceivedFrame::Binary(bytes),
+        Message::Text(_) => ReceivedFrame::Text,
         Message::Close(frame) => {
-            Frame::Close(frame.and_then(|frame| CloseReason::of_code(frame.code.into())))
+            ReceivedFrame::Close(frame.and_then(|frame| CloseReason::of_code(frame.code.into())))
         }
         Message::Pong(payload) => super::pong(&payload),
-        Message::Ping(_) | Message::Frame(_) => Frame::Ping,
+        Message::Ping(_) | Message::Frame(_) => ReceivedFrame::Ping,
     }
 }
 

@@ -15,13 +15,18 @@ use super::ConnectionError;
 use crate::server::link::{MESSAGE_BYTES_MAX, PART_BYTES, Queued};
 
 /// The bit of a first byte that marks a frame as a part.
-const PART: u8 = 0b1000_0000;
+const PART_BIT: u8 = 0b1000_0000;
 
 /// The bit that marks the last part of a message.
-const LAST: u8 = 0b100;
+const LAST_BIT: u8 = 0b100;
 
 /// The bits with the number of the queue.
-const QUEUE: u8 = 0b11;
+const QUEUE_BITS: u8 = 0b11;
+
+/// Whether a frame with this first byte is a part.
+fn marks_part(first_byte: u8) -> bool {
+    first_byte & !(LAST_BIT | QUEUE_BITS) == PART_BIT
+}
 
 /// Takes messages from a queue, and returns them part by part.
 pub(super) struct Splitter {
@@ -57,38 +62,37 @@ impl Splitter {
         let part = message.bytes.split_to(message.bytes.len().min(PART_BYTES));
         message.note_sent(part.len());
 
-        let mut first = PART | self.number;
+        let mut first_byte = PART_BIT | self.number;
         if message.bytes.is_empty() {
-            first |= LAST;
+            first_byte |= LAST_BIT;
         } else {
             self.rest = Some(message);
         }
-        Some([&[first], &part[..]].concat().into())
+        Some([&[first_byte], &part[..]].concat().into())
     }
 }
 
 /// Puts the parts of messages together again. It has one incomplete message for each queue.
 #[derive(Default)]
-pub(super) struct Joiner([BytesMut; QUEUE as usize + 1]);
+pub(super) struct Joiner([BytesMut; QUEUE_BITS as usize + 1]);
 
 impl Joiner {
     /// Adds a frame. Returns the message that it completes, if any.
     pub(super) fn add(&mut self, frame: Bytes) -> Result<Option<Bytes>, ConnectionError> {
-        let (first, part) = match frame.split_first() {
-            // In the first byte of a part, `PART` is the only bit that is set besides those of `LAST` and `QUEUE`.
-            Some((&first, part)) if first & !(LAST | QUEUE) == PART => (first, part),
+        let (first_byte, part) = match frame.split_first() {
+            Some((&first_byte, part)) if marks_part(first_byte) => (first_byte, part),
             // The frame is a whole message.
             _ => return Ok(Some(frame)),
         };
 
-        let message = &mut self.0[usize::from(first & QUEUE)];
+        let message = &mut self.0[usize::from(first_byte & QUEUE_BITS)];
         if message.len() + part.len() > MESSAGE_BYTES_MAX {
             let reason = format!("it sent a message of more than {MESSAGE_BYTES_MAX} bytes");
             return Err(ConnectionError::Protocol(reason));
         }
         message.extend_from_slice(part);
 
-        let is_last = first & LAST != 0;
+        let is_last = first_byte & LAST_BIT != 0;
         if is_last { Ok(Some(std::mem::take(message).freeze())) } else { Ok(None) }
     }
 }
@@ -108,13 +112,18 @@ mod tests {
         let messages = [10, PART_BYTES + 1, 3 * PART_BYTES]
             .map(|length| (0..length).map(|byte| (byte % 101) as u8).collect::<Bytes>());
         let backlog = Arc::new(Backlog::default());
-        for (queue, number) in [(&to_large, 2), (&to_bulk, 0), (&to_bulk, 1)] {
-            queue.send(backlog.add(Outgoing::single(messages[number].clone(), false))).unwrap();
+        let [whole, in_two_parts, in_three_parts] = &messages;
+        for (queue, message) in
+            [(&to_large, in_three_parts), (&to_bulk, whole), (&to_bulk, in_two_parts)]
+        {
+            let is_copy = false;
+            queue.send(backlog.add(Outgoing::single(message.clone(), is_copy))).unwrap();
         }
         let mut queues = Splitter::of([bulk, large, unused]);
         let mut joiner = Joiner::default();
         let mut arrived = Vec::new();
-        for queue in [1, 0, 0, 1, 0, 1] {
+        let (from_bulk, from_large) = (0, 1);
+        for queue in [from_large, from_bulk, from_bulk, from_large, from_bulk, from_large] {
             let frame = queues[queue].next().await.unwrap();
             assert!(frame.len() <= PART_BYTES + 1);
             arrived.extend(joiner.add(frame).unwrap());
@@ -124,7 +133,7 @@ mod tests {
 
     #[test]
     fn a_message_that_never_ends_is_refused() {
-        let part = Bytes::from(vec![PART; 8 << 20]);
+        let part = Bytes::from(vec![PART_BIT; 8 << 20]);
         let mut joiner = Joiner::default();
         assert!((0..10).any(|_| joiner.add(part.clone()).is_err()));
     }

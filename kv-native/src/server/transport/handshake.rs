@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use tracing::debug;
 
 use super::simultaneous_dials::{HandshakeLock, Handshakes};
-use super::{ConnectionError, Frame, Out, next_binary, unreadable};
+use super::{ConnectionError, ReceivedFrame, SentFrame, next_binary, unreadable};
 use crate::server::clock::duration;
 use crate::server::config::{Address, check_name};
 use crate::server::driver::{Control, Handle};
@@ -53,12 +53,12 @@ impl Greeter {
     pub(super) async fn greet(
         &self,
         who: &str,
-        sink: &mut (impl Sink<Out, Error = String> + Unpin),
-        stream: &mut (impl Stream<Item = Result<Frame, ConnectionError>> + Unpin),
+        sink: &mut (impl Sink<SentFrame, Error = String> + Unpin),
+        stream: &mut (impl Stream<Item = Result<ReceivedFrame, ConnectionError>> + Unpin),
     ) -> Result<Greeting, ConnectionError> {
-        sink.send(self.hello()).await.map_err(ConnectionError::Lost)?;
+        sink.send(self.own_greeting()).await.map_err(ConnectionError::Lost)?;
         let greeting = receive(stream).await?;
-        self.check(who, greeting, sink).await
+        self.check_greeting(who, greeting, sink).await
     }
 
     /// Like [`Self::greet`] in the opposite order, for a peer that has dialled. The caller must hold the returned lock
@@ -66,8 +66,8 @@ impl Greeter {
     pub(super) async fn greet_back(
         &self,
         who: &str,
-        sink: &mut (impl Sink<Out, Error = String> + Unpin),
-        stream: &mut (impl Stream<Item = Result<Frame, ConnectionError>> + Unpin),
+        sink: &mut (impl Sink<SentFrame, Error = String> + Unpin),
+        stream: &mut (impl Stream<Item = Result<ReceivedFrame, ConnectionError>> + Unpin),
     ) -> Result<(Greeting, Option<HandshakeLock>), ConnectionError> {
         let received = receive(stream).await;
         let handshake_lock = match &received {
@@ -75,27 +75,27 @@ impl Greeter {
             Err(_) => None,
         };
 
-        // Even after an error, the peer gets a hello. That answers `WHO`, and lets an earlier release log the problem.
-        let sent = sink.send(self.hello()).await;
+        // Even after an error, the peer gets a greeting. That answers `WHO`, and lets an earlier release log the
+        // problem.
+        let sent = sink.send(self.own_greeting()).await;
         let greeting = received?;
         sent.map_err(ConnectionError::Lost)?;
 
-        let greeting = self.check(who, greeting, sink).await?;
+        let greeting = self.check_greeting(who, greeting, sink).await?;
         Ok((greeting, handshake_lock))
     }
 
-    /// The frame with this node's whole greeting.
-    fn hello(&self) -> Out {
+    fn own_greeting(&self) -> SentFrame {
         let frame = codec::encode_frame(&(&self.handle.status().hello, self.process));
-        Out::Binary(Bytes::from(frame))
+        SentFrame::Binary(Bytes::from(frame))
     }
 
     /// Refuses a peer whose hello is invalid, or claims this node's name.
-    async fn check(
+    async fn check_greeting(
         &self,
         who: &str,
         greeting: Greeting,
-        sink: &mut (impl Sink<Out, Error = String> + Unpin),
+        sink: &mut (impl Sink<SentFrame, Error = String> + Unpin),
     ) -> Result<Greeting, ConnectionError> {
         let Greeting { hello: peer, process } = greeting;
         let own = self.handle.status().hello.clone();
@@ -121,7 +121,7 @@ impl Greeter {
         };
 
         // Sent before the connection closes, so that both nodes log the reason.
-        let _ = sink.send(Out::Close(reason)).await;
+        let _ = sink.send(SentFrame::Close(reason)).await;
         match clash {
             NameClash::Holder => return Err(ConnectionError::Refused(CloseReason::NameTaken)),
             NameClash::Namesake => self.handle.control(Control::Namesake(Box::new(peer))),
@@ -133,7 +133,7 @@ impl Greeter {
 
 /// Waits for the first frame of a connection.
 pub(super) async fn receive(
-    stream: &mut (impl Stream<Item = Result<Frame, ConnectionError>> + Unpin),
+    stream: &mut (impl Stream<Item = Result<ReceivedFrame, ConnectionError>> + Unpin),
 ) -> Result<Greeting, ConnectionError> {
     let Ok(first) = timeout(duration(HELLO_WAIT), next_binary(stream)).await else {
         return Err(ConnectionError::Lost("it sent no hello".into()));

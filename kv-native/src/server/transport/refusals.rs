@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// How long a refusal is reported. An address that is still wanted is dialled again well within this time.
-const LIFETIME: Duration = Duration::from_secs(10);
+const REPORT_TIME: Duration = Duration::from_secs(10);
 
 /// The addresses whose latest dial was refused.
 #[derive(Debug, Default)]
@@ -20,7 +20,7 @@ struct Refusal {
 
 impl Refusal {
     fn is_recent(&self, now: Instant) -> bool {
-        now < self.at + LIFETIME
+        now < self.at + REPORT_TIME
     }
 }
 
@@ -55,6 +55,6 @@ mod tests {
         refusals.on_dialled(now, "b:1", Some("another secret"));
         refusals.on_dialled(now, "a:1", None);
         assert_eq!(refusals.recent(now), [("b:1".into(), "another secret".into())].into());
-        assert!(refusals.recent(now + LIFETIME).is_empty());
+        assert!(refusals.recent(now + REPORT_TIME).is_empty());
     }
 }

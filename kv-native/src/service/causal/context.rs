@@ -43,7 +43,7 @@ impl Causal<'_> {
     pub(crate) fn encode_context(self, context: &CausalContext) -> String {
         let status = self.service.status();
         let Some(layout) = &status.layout else { return String::new() };
-        self.with_keys(layout, |keys| sign(context, layout.cluster, keys))
+        self.with_keys(layout, |keys| encode_and_sign(context, layout.cluster, keys))
     }
 
     /// The context of a text. An empty text depends on nothing.
@@ -54,7 +54,7 @@ impl Causal<'_> {
 
         let status = self.service.status();
         let layout = status.layout.as_ref().ok_or(Unavailable::NotMember)?;
-        self.with_keys(layout, |keys| open(text, layout.cluster, keys))
+        self.with_keys(layout, |keys| verify_and_decode(text, layout.cluster, keys))
             .map_err(Error::InvalidContext)
     }
 
@@ -68,7 +68,7 @@ impl Causal<'_> {
 }
 
 /// Encodes a context, and signs it with the first key.
-fn sign(context: &impl Serialize, cluster: ClusterId, keys: &[Key]) -> String {
+fn encode_and_sign(context: &impl Serialize, cluster: ClusterId, keys: &[Key]) -> String {
     let mut bytes = codec::encode(&(cluster, context));
     if let Some(key) = keys.first() {
         let signature = hmac::sign(key, &bytes);
@@ -78,7 +78,7 @@ fn sign(context: &impl Serialize, cluster: ClusterId, keys: &[Key]) -> String {
 }
 
 /// Verifies that one of the keys has signed a text, and only then decodes it.
-fn open<T: DeserializeOwned>(
+fn verify_and_decode<T: DeserializeOwned>(
     text: &[u8],
     cluster: ClusterId,
     keys: &[Key],
@@ -96,9 +96,9 @@ fn open<T: DeserializeOwned>(
         return Err(if names_this_cluster { Unsigned } else { OtherCluster });
     }
 
-    let (signer, context): (ClusterId, T) = codec::decode(signed).map_err(|_| Unsigned)?;
+    let (signing_cluster, context): (ClusterId, T) = codec::decode(signed).map_err(|_| Unsigned)?;
     // Two clusters may have the same secret, so a valid signature does not prove that the context is from this one.
-    if signer == cluster { Ok(context) } else { Err(OtherCluster) }
+    if signing_cluster == cluster { Ok(context) } else { Err(OtherCluster) }
 }
 
 #[cfg(test)]
@@ -122,9 +122,13 @@ mod tests {
             }
         }
         let own = keys(["own"]);
-        let error = |text: String| open::<MustNotDecode>(text.as_bytes(), CLUSTER, &own).err();
-        assert_eq!(error(sign(&5_u8, CLUSTER, &keys(["other"]))), Some(InvalidContext::Unsigned));
-        let genuine = URL_SAFE_NO_PAD.decode(sign(&5_u8, CLUSTER, &own)).unwrap();
+        let error =
+            |text: String| verify_and_decode::<MustNotDecode>(text.as_bytes(), CLUSTER, &own).err();
+        assert_eq!(
+            error(encode_and_sign(&5_u8, CLUSTER, &keys(["other"]))),
+            Some(InvalidContext::Unsigned)
+        );
+        let genuine = URL_SAFE_NO_PAD.decode(encode_and_sign(&5_u8, CLUSTER, &own)).unwrap();
         for at in 0..genuine.len() {
             let mut altered = genuine.clone();
             altered[at] ^= 1;
@@ -135,10 +139,10 @@ mod tests {
 
     #[test]
     fn a_context_is_valid_with_any_accepted_key_but_only_in_its_cluster() {
-        let text = sign(&5_u8, CLUSTER, &keys(["old"]));
-        assert_eq!(open(text.as_bytes(), CLUSTER, &keys(["new", "old"])), Ok(5_u8));
+        let text = encode_and_sign(&5_u8, CLUSTER, &keys(["old"]));
+        assert_eq!(verify_and_decode(text.as_bytes(), CLUSTER, &keys(["new", "old"])), Ok(5_u8));
         for secret in ["old", "other"] {
-            let opened = open::<u8>(text.as_bytes(), ClusterId(8), &keys([secret]));
+            let opened = verify_and_decode::<u8>(text.as_bytes(), ClusterId(8), &keys([secret]));
             assert_eq!(opened, Err(InvalidContext::OtherCluster));
         }
     }

@@ -17,7 +17,7 @@ use kv_core::model::ring::sharding::ShardingChange;
 use kv_core::model::time::Micros;
 
 use super::Causal;
-use crate::service::{Error, Progress};
+use crate::service::{DEFAULT_TIMEOUT, Error, Progress};
 
 /// The pause between two attempts to choose the first shards.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -46,13 +46,13 @@ impl Causal<'_> {
     pub(crate) async fn count_keys(self, shards: &Shards, shard: usize) -> Result<usize, Error> {
         // A shard is a span of consecutive partitions. The scan has the node's rights, as the caller may not read keys.
         let span = shards.layout.causal.span(shard);
-        let node = self.service.as_node();
+        let with_all_rights = self.service.as_node();
 
         let mut start = Cursor::at(span.start);
         let mut count = 0;
         while span.contains(start.partition) {
             let scan = CausalScan { start, limit: u32::MAX, ..CausalScan::default() };
-            let page = node.causal().scan(scan, None).await?;
+            let page = with_all_rights.causal().scan(scan, DEFAULT_TIMEOUT).await?;
             start = page.next;
             count += page.records.len();
         }
@@ -61,7 +61,7 @@ impl Causal<'_> {
 
     /// Divides the view into `count` shards, and waits up to `wait` until they serve their keys.
     pub(crate) async fn reshard(self, count: u32, wait: Micros) -> Result<Progress, Error> {
-        self.administer(CausalRequest::Reshard(count), wait).await
+        self.request_change(CausalRequest::Reshard(count), wait).await
     }
 
     /// Changes the view or the replicas of a shard, and waits up to `wait` until keys are copied.
@@ -70,7 +70,7 @@ impl Causal<'_> {
         change: ShardingChange,
         wait: Micros,
     ) -> Result<Progress, Error> {
-        self.administer(CausalRequest::Change(change), wait).await
+        self.request_change(CausalRequest::Change(change), wait).await
     }
 
     /// Proposes the shards that the node was launched with, if any. Retries until the cluster has chosen shards.
@@ -101,9 +101,9 @@ impl Causal<'_> {
     }
 
     /// Sends a change of the shards with the caller's rights, and waits up to `wait` for it to complete.
-    async fn administer(self, request: CausalRequest, wait: Micros) -> Result<Progress, Error> {
+    async fn request_change(self, request: CausalRequest, wait: Micros) -> Result<Progress, Error> {
         let request = Request::Causal { request, timeout: Some(wait) };
-        Progress::of(self.service.handle.request_logged(request).await?)
+        Progress::of(self.service.handle.request_without_retries(request).await?)
     }
 }
 

@@ -8,7 +8,7 @@ use kv_core::model::release::Release;
 use kv_core::model::ring::Placement;
 use kv_core::model::ring::layout::{Layout, Member};
 
-use super::{Cluster, find};
+use super::{Cluster, member_named};
 use crate::service::Error;
 
 /// Stands for the name of the node to add, which is not known yet. No member can have this name.
@@ -47,9 +47,11 @@ impl Cluster<'_> {
         let (layout, shares) = preview(before, &command_of(before, change)?)?;
 
         // A hash distributes the keys, so any partition has about as many keys as this node's average partition.
-        let counted = &view.repairs;
+        let own_counts = &view.repairs;
         let keys_in = |partitions: u64| {
-            partitions.saturating_mul(counted.owned_keys).checked_div(counted.owned_partitions)
+            partitions
+                .saturating_mul(own_counts.owned_keys)
+                .checked_div(own_counts.owned_partitions)
         };
 
         let members = layout.members.iter().map(|(node, member)| {
@@ -66,6 +68,7 @@ fn command_of(layout: &Layout, change: MemberChange) -> Result<ClusterCommand, E
             if layout.members.values().any(|member| member.address == address) {
                 return Err(Error::AlreadyMember { address });
             }
+            // The node has not been asked, so its incarnation and release are placeholders, like its name.
             Ok(ClusterCommand::AddMember {
                 name: NEW_NODE.to_owned(),
                 incarnation: Incarnation::default(),
@@ -74,8 +77,9 @@ fn command_of(layout: &Layout, change: MemberChange) -> Result<ClusterCommand, E
                 release: Release::default(),
             })
         }
-        MemberChange::Remove { name } => {
-            Ok(ClusterCommand::RemoveMember { node: find(Some(layout), &name)?, force: false })
-        }
+        MemberChange::Remove { name } => Ok(ClusterCommand::RemoveMember {
+            node: member_named(Some(layout), &name)?,
+            force: false,
+        }),
     }
 }

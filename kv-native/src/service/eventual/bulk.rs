@@ -15,7 +15,7 @@ use crate::service::Error;
 
 /// The most keys of a short list. A longer list may itself make the node busy, so its keys are tried again if the node
 /// refuses them as busy.
-const SHORT: usize = 16;
+const SHORT_LIST_KEYS_MAX: usize = 16;
 
 /// The calls for the keys of one client request. Each key succeeds or fails on its own.
 pub(crate) struct Bulk {
@@ -34,18 +34,18 @@ impl Eventual<'_> {
 }
 
 impl Bulk {
-    /// Reads one key of a list that has `length` keys.
-    pub(crate) async fn get(&self, key: Bytes, length: usize) -> Result<Read, Error> {
+    /// Reads one key of a list that has `list_length` keys.
+    pub(crate) async fn get(&self, key: Bytes, list_length: usize) -> Result<Read, Error> {
         let options = QuorumOptions::default();
-        Read::of(self.request(EventualRequest::Get { key, options }, length).await?)
+        Read::of(self.request(EventualRequest::Get { key, options }, list_length).await?)
     }
 
-    /// Replaces the values of one key of a list that has `length` keys.
+    /// Replaces the values of one key of a list that has `list_length` keys.
     pub(crate) async fn put(
         &self,
         key: Bytes,
         value: Bytes,
-        length: usize,
+        list_length: usize,
     ) -> Result<Written, Error> {
         let request = EventualRequest::Put {
             key,
@@ -53,17 +53,18 @@ impl Bulk {
             basis: Basis::ReadFirst,
             options: QuorumOptions::default(),
         };
-        Written::of(self.request(request, length).await?)
+        Written::of(self.request(request, list_length).await?)
     }
 
-    /// Sends the request for one key of a list that has `length` keys. Tries again if the request has changed nothing
-    /// and may succeed soon.
+    /// Sends the request for one key of a list that has `list_length` keys. Tries again if the request has changed
+    /// nothing and may succeed soon.
     pub(crate) async fn request(
         &self,
         request: EventualRequest,
-        length: usize,
+        list_length: usize,
     ) -> Result<Reply, RequestError> {
-        let retries = RetryPolicy::List { until: self.deadline, is_long: length > SHORT };
+        let is_long = list_length > SHORT_LIST_KEYS_MAX;
+        let retries = RetryPolicy::List { until: self.deadline, is_long };
         self.handle.request_with(request.into(), retries).await
     }
 }

@@ -17,6 +17,17 @@ use crate::server::recorder::DiskSpace;
 use crate::service::Service;
 use crate::service::status::Status;
 
+/// Where `/proc/self/stat` has the processor times in user and in kernel mode. The words are counted from 0, after the
+/// program's name in parentheses, because that name may contain spaces.
+const USER_TIME_WORD: usize = 11;
+const KERNEL_TIME_WORD: usize = 12;
+
+/// The unit of those times.
+const TICKS_PER_SECOND: f64 = 100.0;
+
+/// What is reported as the limit of open files if there is none.
+const UNLIMITED_FILES: u64 = 1 << 32;
+
 /// Everything that a node exports.
 #[derive(Debug)]
 pub(crate) struct NodeMetrics {
@@ -35,7 +46,8 @@ impl NodeMetrics {
     /// Adds the measurements of the server to a status.
     pub(crate) fn of(service: &Service, status: Status) -> Self {
         let monitor = &service.shared.monitor;
-        let expiring_tokens = service.shared.expiring_tokens.left_s(SystemClock::wall());
+        let expiring_tokens =
+            service.shared.expiring_tokens.seconds_left_by_user(SystemClock::wall());
         Self {
             status,
             totals: service.handle.meter().totals(),
@@ -51,12 +63,12 @@ impl NodeMetrics {
 impl Collector for NodeMetrics {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let out = &mut Families(encoder);
-        super::status(&self.status, out)?;
-        requests(&self.totals, out)?;
+        super::encode_status(&self.status, out)?;
+        encode_requests(&self.totals, out)?;
 
         let help = "Time from the request for a sync of the log to its end.";
         let family = out.family("kv_sync_duration_seconds", help, MetricType::Histogram)?;
-        histogram(&self.totals.syncs, family)?;
+        encode_histogram(&self.totals.syncs, family)?;
 
         let help = "Time in which the one serial task of the node was at work.";
         let family = out.family("kv_serial_busy_seconds", help, MetricType::Counter)?;
@@ -75,17 +87,17 @@ impl Collector for NodeMetrics {
         out.gauge("kv_expiring_tokens", help, self.expiring_tokens)?;
 
         out.gauge("process_start_time_seconds", "When the process started.", self.started_s)?;
-        process(out)
+        encode_process(out)
     }
 }
 
-fn requests(totals: &Totals, out: &mut Families<'_>) -> fmt::Result {
+fn encode_requests(totals: &Totals, out: &mut Families<'_>) -> fmt::Result {
     let help = "Time of requests for keys, including waits and retries inside the node.";
     let mut family = out.family("kv_request_duration_seconds", help, MetricType::Histogram)?;
     for (keyspace, histograms) in KEYSPACES.into_iter().zip(&totals.requests) {
         for (operation, durations) in OPERATIONS.into_iter().zip(histograms) {
             let labels = [("keyspace", keyspace), ("operation", operation)];
-            histogram(durations, family.encode_family(&labels)?)?;
+            encode_histogram(durations, family.encode_family(&labels)?)?;
         }
     }
 
@@ -100,38 +112,45 @@ fn requests(totals: &Totals, out: &mut Families<'_>) -> fmt::Result {
     Ok(())
 }
 
-fn histogram(histogram: &Histogram, mut out: MetricEncoder<'_>) -> fmt::Result {
+fn encode_histogram(histogram: &Histogram, mut out: MetricEncoder<'_>) -> fmt::Result {
     // Prometheus wants seconds. The last bucket has no upper bound, which `BOUNDS_US` writes as `u64::MAX`.
     let seconds = |us: u64| if us == u64::MAX { f64::INFINITY } else { us as f64 / 1e6 };
     let buckets: Vec<(f64, u64)> =
         BOUNDS_US.map(seconds).into_iter().zip(histogram.counts).collect();
-    out.encode_histogram::<NoLabelSet>(seconds(histogram.sum_us), histogram.count(), &buckets, None)
+    let no_exemplars = None;
+    out.encode_histogram::<NoLabelSet>(
+        seconds(histogram.sum_us),
+        histogram.count(),
+        &buckets,
+        no_exemplars,
+    )
 }
 
 /// The usual metrics of a process. Those that come from `/proc` are 0 on systems without it.
-fn process(out: &mut Families<'_>) -> fmt::Result {
+fn encode_process(out: &mut Families<'_>) -> fmt::Result {
     let read = |name| fs::read_to_string(format!("/proc/self/{name}")).unwrap_or_default();
 
-    // The times in user and kernel mode, in hundredths of a second, are fields 14 and 15 of `stat`. Field 2 is the
-    // program's name in parentheses, which may contain spaces. So the count begins after it, with field 3 as word 0.
     let stat = read("stat");
-    let user_time = number_after(&stat, ")", 11).unwrap_or(0);
-    let kernel_time = number_after(&stat, ")", 12).unwrap_or(0);
-    let seconds = (user_time + kernel_time) as f64 / 100.0;
+    let user_time = number_after(&stat, ")", USER_TIME_WORD).unwrap_or(0);
+    let kernel_time = number_after(&stat, ")", KERNEL_TIME_WORD).unwrap_or(0);
+    let seconds = (user_time + kernel_time) as f64 / TICKS_PER_SECOND;
     let family =
         out.family("process_cpu_seconds", "Processor time; only on Linux.", MetricType::Counter)?;
     ConstCounter::new(seconds).encode(family)?;
 
     let help = "Resident memory; only on Linux.";
     let resident_kib = number_after(&read("status"), "VmRSS:", 0).unwrap_or(0);
-    out.gauge("process_resident_memory_bytes", help, resident_kib << 10)?;
+    out.gauge("process_resident_memory_bytes", help, resident_kib * 1_024)?;
 
     let help = "Open files and sockets; only on Linux.";
     out.gauge("process_open_fds", help, fs::read_dir("/proc/self/fd").map_or(0, Iterator::count))?;
 
     let help = "The limit of open files and sockets.";
-    // `None` means that there is no limit, which is reported as a very large number.
-    out.gauge("process_max_fds", help, getrlimit(Resource::Nofile).current.unwrap_or(1 << 32))
+    out.gauge(
+        "process_max_fds",
+        help,
+        getrlimit(Resource::Nofile).current.unwrap_or(UNLIMITED_FILES),
+    )
 }
 
 /// Parses a word that follows the last `marker` in a text. `index` counts the words after the marker from 0.

@@ -27,7 +27,7 @@ use crate::service::Error;
 /// The number of the format of a [`Recording`].
 const FORMAT: u32 = 1;
 /// How long a member may take to send its records.
-const WAIT: Duration = Duration::from_secs(5);
+const ANSWER_WAIT: Duration = Duration::from_secs(5);
 /// The most bytes of records from all members together, for each MiB of the memory budget.
 const BYTES_PER_MIB: usize = 32 << 10;
 /// The most bytes of records from all members together, however large the budget is.
@@ -81,10 +81,10 @@ impl Monitor<'_> {
 
         // Each member gets an equal share of the memory, or less if only a few moments are wanted.
         let budget_mib = self.service.handle.limits().budget.mib as usize;
-        let share = (budget_mib * BYTES_PER_MIB).min(BYTES_MAX) / latest.reports.len();
+        let member_share = (budget_mib * BYTES_PER_MIB).min(BYTES_MAX) / latest.reports.len();
         // The 2 is a margin, because the time span rarely begins and ends exactly at a moment.
-        let moments = (latest.at_ms.saturating_sub(after_ms) / INTERVAL_MS + 2) as usize;
-        let bytes_max = share.min(moments * BYTES_PER_MOMENT);
+        let moment_count = (latest.at_ms.saturating_sub(after_ms) / INTERVAL_MS + 2) as usize;
+        let bytes_max = member_share.min(moment_count * BYTES_PER_MOMENT);
         let total_bytes = (bytes_max * latest.reports.len()) as u64;
         // Reserve the memory before fetching anything. `with_copies` allows for the decoded and re-encoded forms.
         self.service.reservation().grow_for_reply(with_copies(total_bytes)).await?;
@@ -100,13 +100,15 @@ impl Monitor<'_> {
             .collect();
 
         // Parsing and diagnosing an hour of records takes long, so it runs on a thread that may block.
-        let merging = move || Recording {
+        let build_recording = move || Recording {
             kv_report: FORMAT,
-            moments: merge(&lines, &missing, &latest),
+            moments: diagnose_moments(&lines, &missing, &latest),
             latest,
             missing,
         };
-        tokio::task::spawn_blocking(merging).await.map_err(|error| Error::System(error.to_string()))
+        tokio::task::spawn_blocking(build_recording)
+            .await
+            .map_err(|error| Error::System(error.to_string()))
     }
 
     /// The lines with the records of one member. `None` if that member has no report, or does not answer in time.
@@ -130,29 +132,38 @@ impl Monitor<'_> {
         } else {
             self.ask_for_bytes(name, question)
         };
-        timeout(WAIT, answer).await.ok()?
+        timeout(ANSWER_WAIT, answer).await.ok()?
     }
 }
 
-/// Groups the records of all members by time, and diagnoses each moment. `lines` has one entry for each member, and
-/// `missing` names the members whose entry is `None`.
-fn merge(lines: &[Option<Bytes>], missing: &[String], latest: &ClusterReport) -> Vec<Moment> {
+/// Parses the records of all members, and groups them by their time in milliseconds.
+fn records_by_time(lines: &[Option<Bytes>], latest: &ClusterReport) -> BTreeMap<u64, Vec<Record>> {
     let mut by_time: BTreeMap<u64, Vec<Record>> = BTreeMap::new();
     for record in lines.iter().flatten().flat_map(|lines| Record::parse_all(lines)) {
         // Before a node joined, it may have been in a cluster of its own.
-        let is_ours = record
+        let is_of_this_cluster = record
             .topology
             .as_ref()
             .is_some_and(|topology| topology.cluster == latest.topology.cluster);
-        if is_ours && record.at_ms <= latest.at_ms.saturating_sub(SETTLING_MS) {
+        let has_settled = record.at_ms <= latest.at_ms.saturating_sub(SETTLING_MS);
+        if is_of_this_cluster && has_settled {
             by_time.entry(record.at_ms).or_default().push(record);
         }
     }
+    by_time
+}
 
+/// Turns the records of all members into moments, each with its diagnosis. `lines` has one entry for each member, and
+/// `missing` names the members whose entry is `None`.
+fn diagnose_moments(
+    lines: &[Option<Bytes>],
+    missing: &[String],
+    latest: &ClusterReport,
+) -> Vec<Moment> {
     // A moment leaves out its topology and its diagnosis if they are the same as in the previous moment.
     let mut previous_topology = Topology::default();
     let mut previous_diagnosis = Diagnosis::default();
-    let moment = |(at_ms, records): (u64, Vec<Record>)| {
+    let to_moment = |(at_ms, records): (u64, Vec<Record>)| {
         // Members may disagree while a change spreads. The latest topology counts.
         let topology = records
             .iter()
@@ -177,7 +188,7 @@ fn merge(lines: &[Option<Bytes>], missing: &[String], latest: &ClusterReport) ->
         let topology = if_changed(&mut previous_topology, topology);
         Some(Moment { at_ms, topology, diagnosis, members })
     };
-    by_time.into_iter().filter_map(moment).collect()
+    records_by_time(lines, latest).into_iter().filter_map(to_moment).collect()
 }
 
 /// Returns `next` if it differs from `previous`, and remembers it there.

@@ -34,7 +34,7 @@ const LARGE_TIMING: Timing =
 struct Timing {
     /// How long the round waits for answers.
     wait: Duration,
-    /// For how long viewers share its report.
+    /// For how long clients share its report.
     lifetime: Duration,
 }
 
@@ -65,7 +65,7 @@ pub(crate) struct ClusterReport {
 }
 
 impl Monitor<'_> {
-    /// The report that all viewers share, and its age.
+    /// The report that all clients share, and its age.
     pub(crate) async fn report(self) -> Result<(Arc<ClusterReport>, Duration), Error> {
         self.service.check_view()?;
 
@@ -74,8 +74,8 @@ impl Monitor<'_> {
             status.layout.as_ref().is_some_and(|layout| layout.is_large(&status.settings));
         let timing = if is_large { LARGE_TIMING } else { USUAL_TIMING };
 
-        // The lock is held during a round, so that other viewers wait for its report instead of starting their own.
-        let mut latest = self.state().round.lock().await;
+        // The lock is held during a round, so that other clients wait for its report instead of starting their own.
+        let mut latest = self.state().latest_round.lock().await;
         let round = match latest.take() {
             Some(round) if round.began.elapsed() < timing.lifetime => round,
             _ => {
@@ -91,13 +91,13 @@ impl Monitor<'_> {
 
     /// A report that is not older than this call.
     pub(crate) async fn fresh_report(self, wait: Duration) -> Result<ClusterReport, Error> {
-        let (own, layout) = self.own_report().await?;
+        let (own_report, layout) = self.own_report().await?;
         self.service.check_view()?;
 
-        let at_ms = now_ms(own.clock_error_ms);
-        let seen_by = own.name.clone();
+        let at_ms = now_ms(own_report.clock_error_ms);
+        let seen_by = own_report.name.clone();
         let topology = Topology::of(&layout, &self.service.status().settings);
-        let reports = self.collect(own, &topology, wait.min(QUESTION_TIMEOUT)).await;
+        let reports = self.collect_reports(own_report, &topology, wait.min(QUESTION_TIMEOUT)).await;
         let diagnosis = diagnose(&topology, &reports);
         Ok(ClusterReport { at_ms, seen_by, topology, diagnosis, reports })
     }
@@ -132,14 +132,14 @@ impl Monitor<'_> {
 
     /// Asks all members. After half of the time, those that have not answered are also asked through a relay. Returns
     /// this node's own report first, and the others in the order of their names.
-    async fn collect(
+    async fn collect_reports(
         self,
-        own: MemberReport,
+        own_report: MemberReport,
         topology: &Topology,
         wait: Duration,
     ) -> Vec<MemberReport> {
         let start = Instant::now();
-        let mut reports = vec![own];
+        let mut reports = vec![own_report];
         let mut answers = FuturesUnordered::new();
         let ask =
             async |member: String, question| self.ask::<MemberReport>(&member, question).await;
@@ -180,11 +180,11 @@ impl Monitor<'_> {
 
 /// Finds a relay: another member that has links both to `member` and to this node, whose report must come first.
 pub(super) fn relay_for<'a>(member: &String, reports: &'a [MemberReport]) -> Option<&'a str> {
-    let (own, others) = reports.split_first()?;
+    let (own_report, others) = reports.split_first()?;
     let is_between = |relay: &&MemberReport| {
         relay.name != *member
             && !relay.unlinked.contains(member)
-            && !own.unlinked.contains(&relay.name)
+            && !own_report.unlinked.contains(&relay.name)
     };
     others.iter().find(is_between).map(|relay| relay.name.as_str())
 }

@@ -36,9 +36,9 @@ pub(crate) struct ShardStatus {
 
 impl ShardList {
     /// The shards that a node knows. `leader_of` looks up the leader of one.
-    pub(crate) async fn of<F>(view: &NodeView, leader_of: impl Fn(ShardId) -> F) -> Self
+    pub(crate) async fn of<Lookup>(view: &NodeView, leader_of: impl Fn(ShardId) -> Lookup) -> Self
     where
-        F: Future<Output = Option<NodeId>>,
+        Lookup: Future<Output = Option<NodeId>>,
     {
         let Some(layout) = &view.layout else { return Self::default() };
 

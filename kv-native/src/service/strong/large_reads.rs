@@ -1,4 +1,4 @@
-//! Read-only transactions that read more data than the shard returns in one step.
+//! Read-only transactions that read more data than the shard returns in one reply.
 //!
 //! The shard first runs an *outline* of the transaction, which has the same conditions but almost no reads. That
 //! decides the branches, at some revision. Each read on those branches is then made on its own, at that revision.
@@ -13,7 +13,7 @@ use kv_core::model::request::strong::{
 use kv_core::model::time::Micros;
 
 use super::Strong;
-use crate::service::Error;
+use crate::service::{Error, NO_SESSION};
 
 /// Carries out a read-only transaction of any size.
 pub(super) async fn transact(
@@ -23,7 +23,7 @@ pub(super) async fn transact(
     timeout: Option<Micros>,
 ) -> Result<Outcome, Error> {
     let outline = Transaction(transaction.0.iter().map(outline).collect());
-    let mut outcome = strong.transact_at_once(outline, None, freshness, timeout).await?;
+    let mut outcome = strong.transact_at_once(outline, NO_SESSION, freshness, timeout).await?;
 
     let mut reads = Vec::new();
     find_reads(&transaction.0, &mut outcome.effects.iter_mut(), &mut reads);
@@ -34,12 +34,13 @@ pub(super) async fn transact(
             .layout
             .as_ref()
             .and_then(|layout| layout.shard_of(&range.keys.from));
+        // Only a node outside a cluster knows no shard, and that node refuses the read for any shard.
         let shard = shard.unwrap_or(ShardId(0));
         let revision = range.revision.unwrap_or(outcome.revision);
         let range = Range { revision: Some(revision), ..range.clone() };
 
-        let (complete, _) = strong.range(shard, &range, freshness, timeout).await?;
-        *listing = complete;
+        let (whole_listing, _) = strong.range(shard, &range, freshness, timeout).await?;
+        *listing = whole_listing;
     }
     Ok(outcome)
 }
@@ -67,13 +68,13 @@ fn find_reads<'a>(
 ) {
     while let Some((step, following)) = steps.split_first() {
         let Some(effect) = effects.next() else { return };
-        let Some([then, otherwise, rest]) = step.branches(following) else { return };
+        let Some([then_steps, else_steps, rest]) = step.branches(following) else { return };
 
         match (step, effect) {
             (Step::Read(range), Effect::Read(listing)) => reads.push((range, listing)),
-            (_, Effect::Then) => find_reads(then, effects, reads),
+            (_, Effect::Then) => find_reads(then_steps, effects, reads),
             // A condition that did not hold, or a step that is no condition and so has empty branches.
-            _ => find_reads(otherwise, effects, reads),
+            _ => find_reads(else_steps, effects, reads),
         }
         steps = rest;
     }

@@ -8,10 +8,13 @@ use kv_core::model::request::strong::{
 use kv_core::model::time::Micros;
 
 use super::{Strong, Written};
-use crate::service::Error;
+use crate::service::{DEFAULT_TIMEOUT, Error};
+
+/// The ids of new leases are below this, so that JSON numbers hold them exactly.
+const ID_LIMIT: u64 = 1 << 53;
 
 impl Strong<'_> {
-    /// A random id for a new lease of a shard. It has at most 53 bits, so that JSON numbers hold it.
+    /// A random id for a new lease of a shard.
     pub(crate) fn new_lease_id(self, shard: ShardId) -> Result<LeaseId, Error> {
         let shards = self.shards()?.len().max(1) as u64;
         let random = getrandom::u64().map_err(|error| {
@@ -19,7 +22,7 @@ impl Strong<'_> {
         })?;
 
         // An id modulo the number of shards is the lease's shard. The multiple is at least 1, so that no id is 0.
-        let multiples = (1 << 53) / shards - 1;
+        let multiples = ID_LIMIT / shards - 1;
         let multiple = 1 + random % multiples;
         Ok(LeaseId(multiple * shards + u64::from(shard.0)))
     }
@@ -39,7 +42,7 @@ impl Strong<'_> {
             .permissions()
             .scope(|grant| if only_reads { grant.read } else { grant.write });
 
-        match self.request(StrongRequest::Lease { id, action, scope }, None).await? {
+        match self.request(StrongRequest::Lease { id, action, scope }, DEFAULT_TIMEOUT).await? {
             StrongReply::Lease { lease, revision } => Ok((lease, revision)),
             other => Err(Error::unexpected(&other)),
         }
@@ -69,7 +72,7 @@ impl Strong<'_> {
         let mut all = Vec::new();
         loop {
             let request = StrongRequest::Leases { shard, after: all.last().copied() };
-            match self.request(request, None).await? {
+            match self.request(request, DEFAULT_TIMEOUT).await? {
                 // A page that is not full is the last one.
                 StrongReply::Leases { ids, revision } if ids.len() < PAGE_MAX as usize => {
                     return Ok(([all, ids].concat(), revision));

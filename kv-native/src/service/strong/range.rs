@@ -5,9 +5,9 @@
 //! API on the way:
 //!
 //! - A range can be too large to keep in memory, yet gRPC must state the size of an answer first. The records are then
-//!   only measured. The caller reads them again at the same revision, through [`Later`], while it sends them.
+//!   only measured, and *deferred*: the caller reads them again at the same revision while it sends them.
 //! - A client can read a range in *pages*, one call for each, and every page must state how many keys remain. Counting
-//!   them for each page would take quadratic time, so [`Counts`] remembers the number for the next page.
+//!   them for each page would take quadratic time, so [`CountCache`] remembers the number for the next page.
 //!
 //! For example, a client reads 1,000 keys in pages of 100. The first page counts all 1,000, and leaves the number 900
 //! for the range after its last key. The second page asks for that range at the same revision, and need not count.
@@ -41,18 +41,18 @@ const KEPT_BYTES_MIN: u64 = 64 << 10;
 
 /// A cache of how many keys follow each of the latest pages, newest first.
 #[derive(Default)]
-pub(crate) struct Counts {
-    latest: Mutex<VecDeque<Count>>,
+pub(crate) struct CountCache {
+    latest: Mutex<VecDeque<RemainingKeys>>,
 }
 
-struct Count {
-    rest: Rest,
-    keys: u64,
+struct RemainingKeys {
+    rest: RestOfRange,
+    count: u64,
 }
 
 /// The range that follows a page. The request for the next page asks for exactly this, and so finds its count.
 #[derive(PartialEq)]
-struct Rest {
+struct RestOfRange {
     shard: ShardId,
     revision: Revision,
     keys: KeyRange,
@@ -62,21 +62,21 @@ struct Rest {
 pub(crate) type Measure = fn((Bytes, Record)) -> u64;
 
 /// The result of [`Strong::begin_range`].
-pub(crate) struct Begun {
-    /// The count and the records of the whole range. The records are missing if `later` is set.
+pub(crate) struct BegunRange {
+    /// The count and the records of the whole range. The records are missing if `deferred` is set.
     pub(crate) listing: Listing,
     /// The revision of the shard when the read began.
     pub(crate) current: Revision,
-    pub(crate) later: Option<Box<Later>>,
+    pub(crate) deferred: Option<Box<DeferredRecords>>,
 }
 
 /// Records that have been measured, but not kept.
-pub(crate) struct Later {
+pub(crate) struct DeferredRecords {
     /// Reads the records again.
     pub(crate) parts: Parts,
     /// The measured size of all records.
     pub(crate) bytes: u64,
-    /// The number of measured records, and the key of the last one. `Counts` needs both for the next page.
+    /// The number of measured records, and the key of the last one. `CountCache` needs both for the next page.
     records: u64,
     last_key: Bytes,
 }
@@ -90,12 +90,14 @@ impl Strong<'_> {
         freshness: Freshness,
         timeout: Option<Micros>,
     ) -> Result<(Listing, Revision), Error> {
-        let begun = self.begin_range(shard, range, freshness, timeout, None).await?;
+        let no_measure = None;
+        let begun = self.begin_range(shard, range, freshness, timeout, no_measure).await?;
         Ok((begun.listing, begun.current))
     }
 
     /// Like [`Self::range`], but for ranges of any size. If there is a `measure`, and the records are wanted in the
-    /// order of their keys, then records that take too much memory are dropped, and [`Begun::later`] reads them again.
+    /// order of their keys, then records that take too much memory are dropped, and [`BegunRange::deferred`] reads them
+    /// again.
     pub(crate) async fn begin_range(
         self,
         shard: ShardId,
@@ -103,7 +105,7 @@ impl Strong<'_> {
         freshness: Freshness,
         timeout: Option<Micros>,
         measure: Option<Measure>,
-    ) -> Result<Begun, Error> {
+    ) -> Result<BegunRange, Error> {
         let counts = &self.service.shared.counts;
         let reservation = self.service.reservation();
         let reserved_before = reservation.bytes();
@@ -111,53 +113,62 @@ impl Strong<'_> {
         let measure = if range.is_in_key_order() { measure } else { None };
 
         // The shard need not count the keys if the previous page has left their number.
-        let known_count = range
-            .revision
-            .and_then(|revision| counts.get(&Rest { shard, revision, keys: range.keys.clone() }));
+        let known_count = range.revision.and_then(|revision| {
+            counts.get(&RestOfRange { shard, revision, keys: range.keys.clone() })
+        });
         let first = Range { counts: range.counts && known_count.is_none(), ..range.clone() };
         let mut parts = Parts::new(shard, first, freshness, timeout);
 
-        let mut all = Listing::default();
-        let mut first_revision = None;
-        let mut later: Option<Box<Later>> = None;
+        let mut collected = Listing::default();
+        let mut revision_at_start = None;
+        let mut deferred: Option<Box<DeferredRecords>> = None;
         while let Some((listing, revision)) =
-            parts.next(self).await.map_err(|error| with_earlier(error, &all))?
+            parts.next(self).await.map_err(|error| with_size_of_earlier_parts(error, &collected))?
         {
-            let began_at = *first_revision.get_or_insert(revision);
-            let records_before_drop = all.records.len() + listing.records.len();
-            all.append(range, listing);
+            let began_at = *revision_at_start.get_or_insert(revision);
+            let records_before_drop = collected.records.len() + listing.records.len();
+            collected.append(range, listing);
 
             // Once the records take too much memory, they are only measured. If the last part has arrived, all records
             // are in memory already, so they are kept.
             if let Some(measure) = measure {
-                if later.is_none()
+                let must_defer = deferred.is_none()
                     && !parts.have_ended()
-                    && kept_bytes_max(reservation.limits()) < all.bytes()
-                {
+                    && kept_bytes_max(reservation.limits()) < collected.bytes();
+                if must_defer {
                     let revision = range.revision.or(Some(began_at));
-                    let again = Range { revision, counts: false, ..range.clone() };
-                    later = Some(Later::new(Parts::new(shard, again, freshness, timeout)));
+                    let whole_range = Range { revision, counts: false, ..range.clone() };
+                    deferred = Some(DeferredRecords::new(Parts::new(
+                        shard,
+                        whole_range,
+                        freshness,
+                        timeout,
+                    )));
                 }
-                if let Some(later) = &mut later {
-                    later.add(std::mem::take(&mut all.records), measure);
+                if let Some(deferred) = &mut deferred {
+                    deferred.measure_and_drop(std::mem::take(&mut collected.records), measure);
                 }
             }
 
             // Release the memory of records that were only measured, or that `append` has dropped as beyond the limit.
-            if all.records.len() < records_before_drop {
-                reservation.resize(reserved_before + with_copies(all.bytes()));
+            if collected.records.len() < records_before_drop {
+                reservation.resize(reserved_before + with_copies(collected.bytes()));
             }
 
             // An answer with several records grows with the stored data. Operators are warned before it gets too large.
-            if all.records.len() > 1 {
-                reservation.note_answer();
+            if collected.records.len() > 1 {
+                reservation.warn_if_answer_is_near_limit();
             }
         }
 
-        let begun = Begun {
-            listing: Listing { count: known_count.unwrap_or(all.count), ..all.finished(range) },
-            current: first_revision.unwrap_or_default(),
-            later: later.filter(|later| later.records > 0),
+        let begun = BegunRange {
+            listing: Listing {
+                count: known_count.unwrap_or(collected.count),
+                ..collected.finished(range)
+            },
+            // A range always has at least one part, so the default is never used.
+            current: revision_at_start.unwrap_or_default(),
+            deferred: deferred.filter(|deferred| deferred.records > 0),
         };
         counts.add_rest(shard, range, &begun);
         Ok(begun)
@@ -178,12 +189,12 @@ impl Strong<'_> {
     }
 }
 
-impl Later {
+impl DeferredRecords {
     fn new(parts: Parts) -> Box<Self> {
         Box::new(Self { parts, bytes: 0, records: 0, last_key: Bytes::new() })
     }
 
-    fn add(&mut self, records: Vec<(Bytes, Record)>, measure: Measure) {
+    fn measure_and_drop(&mut self, records: Vec<(Bytes, Record)>, measure: Measure) {
         if let Some((key, _)) = records.last() {
             self.last_key = key.clone();
         }
@@ -203,7 +214,7 @@ fn kept_bytes_max(limits: &Limits) -> u64 {
 }
 
 /// If a part was too large, adds the size of the `earlier` parts, so that the error states the size of all of them.
-fn with_earlier(error: Error, earlier: &Listing) -> Error {
+fn with_size_of_earlier_parts(error: Error, earlier: &Listing) -> Error {
     match error {
         Error::Request(RequestError::Unavailable(Unavailable::ReplyTooLarge { bytes })) => {
             let bytes = u32::try_from(earlier.bytes() + u64::from(bytes)).unwrap_or(u32::MAX);
@@ -213,11 +224,11 @@ fn with_earlier(error: Error, earlier: &Listing) -> Error {
     }
 }
 
-impl Counts {
+impl CountCache {
     /// Caches how many keys follow a range, if it is a page: a counted read in key order that has stopped at its limit,
     /// and does not filter by revisions.
-    fn add_rest(&self, shard: ShardId, range: &Range, begun: &Begun) {
-        let Begun { listing, current, later } = begun;
+    fn add_rest(&self, shard: ShardId, range: &Range, begun: &BegunRange) {
+        let BegunRange { listing, current, deferred } = begun;
         let is_page = listing.more
             && range.counts
             && range.is_in_key_order()
@@ -227,21 +238,21 @@ impl Counts {
             return;
         }
 
-        let (last_key, records) = match (later, listing.records.last()) {
-            (Some(later), _) => (&later.last_key, later.records),
+        let (last_key, records) = match (deferred, listing.records.last()) {
+            (Some(deferred), _) => (&deferred.last_key, deferred.records),
             (None, Some((key, _))) => (key, listing.records.len() as u64),
             (None, None) => return,
         };
         let revision = range.revision.unwrap_or(*current);
-        let rest = Rest { shard, revision, keys: range.keys.after(last_key) };
+        let rest = RestOfRange { shard, revision, keys: range.keys.after(last_key) };
         self.add(rest, listing.count - records);
     }
 
-    fn get(&self, rest: &Rest) -> Option<u64> {
-        lock(&self.latest).iter().find(|count| count.rest == *rest).map(|count| count.keys)
+    fn get(&self, rest: &RestOfRange) -> Option<u64> {
+        lock(&self.latest).iter().find(|entry| entry.rest == *rest).map(|entry| entry.count)
     }
 
-    fn add(&self, mut rest: Rest, keys: u64) {
+    fn add(&self, mut rest: RestOfRange, count: u64) {
         if let Some(end) = &mut rest.keys.to {
             if END_BYTES_MAX < end.len() {
                 return;
@@ -252,6 +263,6 @@ impl Counts {
 
         let mut latest = lock(&self.latest);
         latest.truncate(COUNTS_MAX - 1);
-        latest.push_front(Count { rest, keys });
+        latest.push_front(RemainingKeys { rest, count });
     }
 }

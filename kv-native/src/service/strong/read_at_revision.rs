@@ -9,7 +9,7 @@ use kv_core::model::time::Micros;
 
 use super::scan::Page;
 use super::{Read, Scan, Strong};
-use crate::service::Error;
+use crate::service::{Error, NO_SESSION};
 
 impl Strong<'_> {
     /// Reads a key at a revision of its shard.
@@ -22,7 +22,7 @@ impl Strong<'_> {
     ) -> Result<Read, Error> {
         let range = Range { revision: Some(revision), ..Range::of(KeyRange::of_key(key)) };
         let read = Transaction(vec![Step::Read(range)]);
-        let mut outcome = self.transact(read, None, freshness, timeout).await?;
+        let mut outcome = self.transact(read, NO_SESSION, freshness, timeout).await?;
 
         match outcome.effects.pop() {
             Some(Effect::Read(mut listing)) => Ok(Read {

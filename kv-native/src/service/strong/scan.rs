@@ -23,6 +23,7 @@ const PAGE_BYTES: usize = 1 << 20;
 const EXTRA_RECORDS: u32 = 32;
 
 /// Asks for one page.
+#[derive(Clone)]
 pub(crate) struct Scan {
     /// Only keys with this prefix are listed.
     pub(crate) prefix: Bytes,
@@ -55,7 +56,7 @@ impl Strong<'_> {
         // Each shard is asked for its even share of the page, plus a quarter and a few more records.
         let even_share = limit / shards.len().max(1) as u32;
         let share = limit.min(even_share * 5 / 4 + EXTRA_RECORDS);
-        let request = |shard| StrongRequest::Scan {
+        let request_for = |shard| StrongRequest::Scan {
             shard,
             prefix: prefix.clone(),
             after: after.clone(),
@@ -63,31 +64,33 @@ impl Strong<'_> {
             freshness,
         };
 
-        // `for_step` gives each answer its own reservation of memory. The future returns that with the answer, so that
-        // the memory stays reserved until the loop below has merged the answer and drops `_memory`.
+        // Each answer has its own reservation of memory, which lasts until the loop below has merged the answer.
         let ask = |shard| {
-            let memory = self.service.for_step(0);
-            let request = request(shard);
-            async move { (shard, memory.strong().request(request, timeout).await, memory) }
+            let service = self.service.with_own_reservation();
+            let request = request_for(shard);
+            async move {
+                let answer = service.strong().request(request, timeout).await;
+                (shard, answer, service.reservation().clone())
+            }
         };
 
         // After each merge, this request's own reservation is resized to include the records that the page has kept.
         let reservation = self.service.reservation();
         let reserved_before = reservation.bytes();
         let mut page = Page { records: Vec::new(), next: None };
-        let mut postponed = Vec::new();
+        let mut busy_shards = Vec::new();
         let mut answers = stream::iter(shards).map(ask).buffer_unordered(SHARDS_AT_ONCE);
-        while let Some((shard, answer, _memory)) = answers.next().await {
+        while let Some((shard, answer, _answer_memory)) = answers.next().await {
             match answer {
-                Err(Error::Request(RequestError::Busy)) => postponed.push(shard),
+                Err(Error::Request(RequestError::Busy)) => busy_shards.push(shard),
                 answer => page.merge(answer?, limit as usize)?,
             }
             reservation.resize(reserved_before + page.bytes());
         }
 
         // "Busy" may mean that the answers did not all fit into memory at once. So these shards are asked one by one.
-        for shard in postponed {
-            page.merge(self.request(request(shard), timeout).await?, limit as usize)?;
+        for shard in busy_shards {
+            page.merge(self.request(request_for(shard), timeout).await?, limit as usize)?;
             reservation.resize(reserved_before + page.bytes());
         }
 
@@ -117,7 +120,16 @@ impl Page {
         self.records.retain(|(key, _)| self.next.as_ref().is_none_or(|next| key <= next));
         self.records.sort_by(|(one, _), (other, _)| one.cmp(other));
 
-        // The page also ends once it has `limit` records, or `PAGE_BYTES`.
+        let fitting = self.fitting_records(limit);
+        if fitting < self.records.len() {
+            self.records.truncate(fitting);
+            self.next = self.records.last().map(|(key, _)| key.clone());
+        }
+        Ok(())
+    }
+
+    /// How many of the first records fit into a page, which ends once it has `limit` records, or `PAGE_BYTES`.
+    fn fitting_records(&self, limit: usize) -> usize {
         let mut bytes = 0;
         let mut fitting = 0;
         for (key, record) in self.records.iter().take(limit) {
@@ -127,11 +139,7 @@ impl Page {
             bytes += key.len() + record.value.len();
             fitting += 1;
         }
-        if fitting < self.records.len() {
-            self.records.truncate(fitting);
-            self.next = self.records.last().map(|(key, _)| key.clone());
-        }
-        Ok(())
+        fitting
     }
 
     fn bytes(&self) -> u64 {

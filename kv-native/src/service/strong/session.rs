@@ -1,7 +1,7 @@
 //! Sessions: a write that is repeated in its session is carried out only once.
 //!
-//! Each shard has its own name for a session, which is a number. A session *token* lists these names, as in `12.7` for
-//! two shards, and is opaque to the client. The names can be guessed. So if the cluster has users, the token is
+//! Each shard has its own id for a session, which is a number. A session *token* lists these ids, as in `12.7` for
+//! two shards, and is opaque to the client. The ids can be guessed. So if the cluster has users, the token is
 //! *sealed*: a dash and a signature follow, which are valid only for the user who opened the session. Otherwise, a
 //! *mark* follows, which names the cluster so that another cluster refuses the token.
 
@@ -20,17 +20,17 @@ impl Strong<'_> {
     pub(crate) async fn open_session(self, timeout: Option<Micros>) -> Result<String, Error> {
         let open = |shard| async move {
             match self.request(StrongRequest::OpenSession { shard }, timeout).await? {
-                StrongReply::Session(name) => Ok(name),
+                StrongReply::Session(id) => Ok(id),
                 other => Err(Error::unexpected(&other)),
             }
         };
-        let names: Vec<Index> =
+        let ids: Vec<Index> =
             stream::iter(self.shards()?).map(open).buffered(SHARDS_AT_ONCE).try_collect().await?;
 
-        let text = revisions::text(names.iter().map(|name| name.0));
+        let id_list = revisions::text(ids.iter().map(|id| id.0));
         Ok(match self.service.handle.permissions().user() {
-            Some(user) => seal(user, &text),
-            None => text + &self.service.cluster_mark(),
+            Some(user) => seal(user, &id_list),
+            None => id_list + &self.service.cluster_mark(),
         })
     }
 
@@ -40,17 +40,17 @@ impl Strong<'_> {
             .service
             .without_mark(token)
             .ok_or(RequestError::Conflict(Conflict::ForeignSession))?;
-        parse(token, self.service.handle.permissions().user()).ok_or(Error::InvalidSession)
+        parse_token(token, self.service.handle.permissions().user()).ok_or(Error::InvalidSession)
     }
 }
 
-fn parse(token: &str, user: Option<&Identity>) -> Option<Session> {
-    let text = match user {
+fn parse_token(token: &str, user: Option<&Identity>) -> Option<Session> {
+    let id_list = match user {
         Some(user) => unseal(user, token),
         // The session may have been opened while the cluster required users. Ignore its seal, which follows the dash.
         None => token.split('-').next(),
     };
-    revisions::parse(text?, Index).map(Session)
+    revisions::parse(id_list?, Index).map(Session)
 }
 
 #[cfg(test)]
@@ -60,8 +60,8 @@ mod tests {
     #[test]
     fn a_cluster_without_users_accepts_sessions_with_and_without_a_seal() {
         for token in ["12.7", "12.7-c2VhbA"] {
-            assert_eq!(parse(token, None), Some(Session(vec![Index(12), Index(7)])));
+            assert_eq!(parse_token(token, None), Some(Session(vec![Index(12), Index(7)])));
         }
-        assert_eq!(parse("x", None), None);
+        assert_eq!(parse_token("x", None), None);
     }
 }

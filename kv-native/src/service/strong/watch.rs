@@ -14,7 +14,10 @@ use kv_core::shell::watch::{Changes, StrongWatch, Subject};
 use super::{Scan, Strong, revisions};
 use crate::server::driver::WATCH_BYTES;
 use crate::service::Error;
-use crate::service::watch::{Current, PAGE_KEYS, Running, Watch, pages, reserve};
+use crate::service::watch::{Current, PAGE_KEYS, Runner, Watch, reserve, stream_pages};
+
+/// A watch of `strong` needs memory only for its requests to the shards.
+const NO_EXTRA_BYTES: u64 = 0;
 
 impl Strong<'_> {
     /// Watches the keys with a prefix, from now on or `after` a [`Watch::position`]. `timeout` limits how long
@@ -33,14 +36,14 @@ impl Strong<'_> {
         let after = after.map(parse).transpose()?;
 
         let watcher = StrongWatch::open(shards as u32, &prefix, after.as_deref(), timeout)?;
-        let memory = reserve(self.service, shards, 0).await?;
-        let running = Running::new(self.service, watcher);
+        let memory = reserve(self.service, shards, NO_EXTRA_BYTES).await?;
+        let runner = Runner::new(self.service, watcher);
 
         let mark = self.service.position_mark();
-        let position = move |watch: &StrongWatch| {
+        let format_position = move |watch: &StrongWatch| {
             revisions::text(watch.position().map(|revision| revision.0)) + &mark
         };
-        Watch::begin(running, position, memory).await
+        Watch::begin(runner, format_position, memory).await
     }
 
     /// Lists the keys with a prefix as changes, reading each shard at the revision that a watch has reached.
@@ -50,38 +53,43 @@ impl Strong<'_> {
         watch: &Watch<StrongWatch>,
         timeout: Option<Micros>,
     ) -> Current<Changes> {
-        let of_shard = |(shard, revision): (ShardId, Revision)| {
-            let scan_after = move |prefix, after| Scan {
-                prefix,
-                after,
-                end: None,
-                limit: PAGE_KEYS,
-                freshness: Freshness::Linearizable,
-                timeout,
-            };
-            pages(
-                self.service,
-                scan_after(prefix.clone(), None),
-                move |service, scan: Scan| async move {
-                    let prefix = scan.prefix.clone();
-                    let page = service.strong().scan_at(scan, shard, revision).await?;
-
-                    let changes: Vec<KeyChange> = page.records.into_iter().map(as_change).collect();
-                    let events = if changes.is_empty() {
-                        Vec::new()
-                    } else {
-                        vec![Changes { shard, revision, changes, more: page.next.is_some() }]
-                    };
-                    let next_scan = page.next.map(|key| scan_after(prefix, Some(key)));
-                    Ok((events, next_scan))
-                },
-            )
-        };
-
         // A shard at revision 0 has never been written to.
         let shards = (0..).map(ShardId).zip(watch.watcher().position());
-        let used = shards.filter(|(_, revision)| revision.0 > 0);
-        stream::iter(used.map(of_shard).collect::<Vec<_>>()).flatten().boxed()
+        let streams: Vec<Current<Changes>> = shards
+            .filter(|(_, revision)| revision.0 > 0)
+            .map(|(shard, revision)| self.current_of_shard(prefix, shard, revision, timeout))
+            .collect();
+        stream::iter(streams).flatten().boxed()
+    }
+
+    /// Lists the keys with a prefix in one shard at a revision. Each page that has keys becomes one event.
+    fn current_of_shard(
+        self,
+        prefix: &Bytes,
+        shard: ShardId,
+        revision: Revision,
+        timeout: Option<Micros>,
+    ) -> Current<Changes> {
+        let first = Scan {
+            prefix: prefix.clone(),
+            after: None,
+            end: None,
+            limit: PAGE_KEYS,
+            freshness: Freshness::Linearizable,
+            timeout,
+        };
+        stream_pages(self.service, first, move |service, scan: Scan| async move {
+            let page = service.strong().scan_at(scan.clone(), shard, revision).await?;
+
+            let changes: Vec<KeyChange> = page.records.into_iter().map(as_change).collect();
+            let events = if changes.is_empty() {
+                Vec::new()
+            } else {
+                vec![Changes { shard, revision, changes, more: page.next.is_some() }]
+            };
+            let next_scan = page.next.map(|key| Scan { after: Some(key), ..scan });
+            Ok((events, next_scan))
+        })
     }
 
     /// Waits for the first change of a subject after a revision, and returns the revision of that change. `None` if
@@ -93,10 +101,14 @@ impl Strong<'_> {
         subject: &Subject,
         after: Revision,
     ) -> Result<Option<Revision>, Error> {
-        // Reserve the memory to wait for one shard. `for_step` is told that these `WATCH_BYTES` are already counted.
-        let _memory = reserve(self.service, 1, 0).await?;
-        match self.service.for_step(WATCH_BYTES).handle.watch(&subject.changes(after, true)).await?
-        {
+        let shard_count = 1;
+        let _memory = reserve(self.service, shard_count, NO_EXTRA_BYTES).await?;
+        // `reserve` has just accounted for these bytes.
+        let service = self.service.with_own_reservation_including(WATCH_BYTES);
+
+        let waits_for_change = true;
+        let request = subject.changes(after, waits_for_change);
+        match service.handle.watch(&request).await? {
             Reply::Strong(StrongReply::Changes { changes, .. }) => {
                 Ok(changes.first().map(|change| change.revision))
             }

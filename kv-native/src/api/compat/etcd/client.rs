@@ -63,7 +63,10 @@ impl Client {
     /// The same client, for one of the many reads or writes of a long call. The memory for the results is reserved
     /// separately, and returns to the node's budget when the returned client is dropped.
     pub(super) fn with_separate_memory(&self) -> Self {
-        Self { service: self.service.for_step(SEPARATE_MEMORY_INCLUDED_BYTES), ..*self }
+        Self {
+            service: self.service.with_own_reservation_including(SEPARATE_MEMORY_INCLUDED_BYTES),
+            ..*self
+        }
     }
 
     /// The calls of the keyspace `strong`. Fails unless the cluster has exactly one shard, and a leader if the client

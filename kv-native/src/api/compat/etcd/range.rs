@@ -2,7 +2,7 @@
 //!
 //! gRPC needs the length of an answer in advance. So a large range is read twice at the same revision, that is, from
 //! the same state of the store: once to measure it, and again while it is sent. `begin_range` makes the first read. It
-//! returns either the records, or a [`Later`] with their size and the means to read them again.
+//! returns either the records, or a [`DeferredRecords`] with their size and the means to read them again.
 //!
 //! An [`Answer`] is therefore a response with the first records, and optionally the [`Rest`] as a stream. A large
 //! delete lists its records in the same way, at the revision before the delete.
@@ -29,7 +29,7 @@ use super::proto::{
     DeleteRangeRequest, DeleteRangeResponse, KeyValue, RangeRequest, RangeResponse,
 };
 use super::transport::until_stop;
-use crate::service::strong::{Begun, Later, Strong};
+use crate::service::strong::{BegunRange, DeferredRecords, Strong};
 use crate::service::{DEFAULT_TIMEOUT, Error, NO_SESSION};
 
 /// The number of the protobuf field that lists the records. The number matters only for the size of a record's tag,
@@ -48,11 +48,11 @@ pub(super) async fn read(client: Client, request: RangeRequest) -> Answer<RangeR
     } else {
         begin(Freshness::Linearizable, DEFAULT_TIMEOUT).await
     };
-    let Begun { listing, current, later } = begun.map_err(grpc_status)?;
+    let BegunRange { listing, current, deferred } = begun.map_err(grpc_status)?;
 
     let response = range_response(client.header(current), listing);
-    let Some(later) = later else { return Ok((response, None)) };
-    let (kvs, rest) = Box::pin(first_and_rest(client, later, is_serializable)).await?;
+    let Some(deferred) = deferred else { return Ok((response, None)) };
+    let (kvs, rest) = Box::pin(first_and_rest(client, deferred, is_serializable)).await?;
     Ok((RangeResponse { kvs, ..response }, Some(rest)))
 }
 
@@ -95,14 +95,14 @@ async fn delete_and_list(client: &Client, keys: KeyRange) -> Answer<DeleteRangeR
             revision.0
         ))
     };
-    let Begun { listing, later, .. } =
+    let BegunRange { listing, deferred, .. } =
         begun.await.map_err(|error| listing_failed(&error.code()))?;
 
     let response =
         delete_response(client.header(revision), Listing { count: removed.count, ..listing });
-    let Some(later) = later else { return Ok((response, None)) };
+    let Some(deferred) = deferred else { return Ok((response, None)) };
     let is_serializable = false;
-    let (prev_kvs, rest) = first_and_rest(client.clone(), later, is_serializable)
+    let (prev_kvs, rest) = first_and_rest(client.clone(), deferred, is_serializable)
         .await
         .map_err(|status| listing_failed(&status.code()))?;
     Ok((DeleteRangeResponse { prev_kvs, ..response }, Some(rest)))
@@ -133,10 +133,10 @@ fn is_result_too_large(error: &Error) -> bool {
 /// Begins to read the records that were measured. Returns the first of them, and a stream of the rest.
 async fn first_and_rest(
     client: Client,
-    later: Box<Later>,
+    deferred: Box<DeferredRecords>,
     is_serializable: bool,
 ) -> Result<(Vec<KeyValue>, Rest), Status> {
-    let mut second_read = SecondRead { client, later, is_serializable };
+    let mut second_read = SecondRead { client, deferred, is_serializable };
     let first = second_read.next().await?.expect("at least one record was measured");
     let client = second_read.client.clone();
     // `next` reserves memory only until it returns. These records stay in use until the response is sent, so charge
@@ -144,7 +144,7 @@ async fn first_and_rest(
     client.service.reservation().force(first.iter().map(encoded_bytes).sum());
 
     // `next` has subtracted the first records, so this is the size of the rest.
-    let bytes = second_read.later.bytes;
+    let bytes = second_read.deferred.bytes;
     let parts = stream::try_unfold(second_read, |mut second_read| async move {
         let part = second_read.next().await?;
         Ok(part.map(|records| (records, second_read)))
@@ -156,7 +156,7 @@ async fn first_and_rest(
 struct SecondRead {
     client: Client,
     /// The records that have yet to be read, and their size.
-    later: Box<Later>,
+    deferred: Box<DeferredRecords>,
     is_serializable: bool,
 }
 
@@ -165,12 +165,12 @@ impl SecondRead {
     async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, Status> {
         let range_changed =
             || Status::internal("the range has changed while it was read; read it again");
-        while self.later.bytes > 0 {
+        while self.deferred.bytes > 0 {
             // `reader` reserves the memory for one part, and gives it back when it is dropped. Each attempt to read
             // advances its own copy of the position, `parts`, so that a failed one can be repeated.
             let reader = self.client.with_separate_memory();
             let read = |freshness, timeout| {
-                let mut parts = self.later.parts.with(freshness, timeout);
+                let mut parts = self.deferred.parts.with(freshness, timeout);
                 let strong = reader.service.strong();
                 async move { Ok((parts.next(strong).await?, parts)) }
             };
@@ -180,14 +180,15 @@ impl SecondRead {
                 read(Freshness::Linearizable, DEFAULT_TIMEOUT).await
             };
             let (part, remaining) = result.map_err(grpc_status)?;
-            self.later.parts = remaining;
+            self.deferred.parts = remaining;
 
             // The range must neither end before the measured bytes are used up, nor exceed them.
             let (listing, _) = part.ok_or_else(range_changed)?;
             let records: Vec<KeyValue> = listing.records.into_iter().map(key_value).collect();
             if !records.is_empty() {
                 let bytes = records.iter().map(encoded_bytes).sum();
-                self.later.bytes = self.later.bytes.checked_sub(bytes).ok_or_else(range_changed)?;
+                self.deferred.bytes =
+                    self.deferred.bytes.checked_sub(bytes).ok_or_else(range_changed)?;
                 return Ok(Some(records));
             }
         }

@@ -29,7 +29,7 @@ use super::proto::{Event, KeyValue, WatchCreateRequest, WatchRequest, WatchRespo
 use super::transport::Messages;
 use crate::server::limits::WatchMemory;
 use crate::service::Error;
-use crate::service::watch::{Polled, Running, reserve};
+use crate::service::watch::{Polled, Runner, reserve};
 
 /// The size at which a response is split, if the client allows that.
 const FRAGMENT_BYTES: usize = 2 << 20;
@@ -45,7 +45,7 @@ struct Watches {
     client: Client,
     requests: Fuse<Messages<WatchRequest>>,
     /// The core's `WatchStream`, together with the requests that it has sent to the node.
-    running: Running<WatchStream>,
+    runner: Runner<WatchStream>,
     by_id: BTreeMap<u64, Watch>,
     /// The watch that is being created, and has no id yet.
     being_created: Option<Watch>,
@@ -82,7 +82,7 @@ pub(super) fn serve(
     }
 
     let watches = Watches {
-        running: Running::new(&client.service, WatchStream::default()),
+        runner: Runner::new(&client.service, WatchStream::default()),
         client,
         requests: requests.fuse(),
         by_id: BTreeMap::new(),
@@ -100,7 +100,7 @@ impl Watches {
     /// Takes one step: translates an event of the core, or else waits for the client or for the node. Returns the
     /// responses of that step, which may be none. `None` ends the stream: no watch is left, and no request can follow.
     async fn next(&mut self) -> Result<Option<Responses>, Status> {
-        let deadline = match self.running.step().map_err(|error| self.closing_status(error))? {
+        let deadline = match self.runner.advance().map_err(|error| self.closing_status(error))? {
             Polled::Event(event) => {
                 let responses = match self.large_revision.take() {
                     Some(large) => self.continue_large_revision(large, event)?,
@@ -115,11 +115,11 @@ impl Watches {
         // most one watch is `being_created`.
         let has_watches = self.being_created.is_some() || !self.by_id.is_empty();
         tokio::select! {
-            Some(request) = self.requests.next(), if self.running.watcher.is_ready() => {
+            Some(request) = self.requests.next(), if self.runner.watcher.is_ready() => {
                 let response = self.handle(request?).await?;
                 Ok(Some(response.into_iter().map(Piece::Whole).collect()))
             }
-            waited = self.running.wait(deadline), if has_watches => {
+            waited = self.runner.wait(deadline), if has_watches => {
                 waited.map_err(|error| self.closing_status(error))?;
                 Ok(Some(Vec::new()))
             }
@@ -146,12 +146,12 @@ impl Watches {
                 self.being_created = Some(Watch { response_bytes_max, _memory: memory });
 
                 let status = self.client.service.status();
-                self.running.watcher.create(creation_of(request), &status.settings);
+                self.runner.watcher.create(creation_of(request), &status.settings);
             }
             Some(RequestUnion::CancelRequest(request)) => {
                 let id = request.watch_id.cast_unsigned();
                 self.by_id.remove(&id);
-                if let Some(position) = self.running.watcher.cancel(id) {
+                if let Some(position) = self.runner.watcher.cancel(id) {
                     // The response carries the current revision. If that cannot be read, the watch's position serves.
                     let current = self.client.revision().await.unwrap_or(position);
                     return Ok(Some(WatchResponse {
@@ -160,7 +160,7 @@ impl Watches {
                     }));
                 }
             }
-            Some(RequestUnion::ProgressRequest(_)) => self.running.watcher.request_progress(),
+            Some(RequestUnion::ProgressRequest(_)) => self.runner.watcher.request_progress(),
             None => {}
         }
         Ok(None)

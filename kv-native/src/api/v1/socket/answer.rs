@@ -101,7 +101,7 @@ async fn encode_whole_answer(id: &Id, response: &mut Response) -> Vec<u8> {
     // second time before reading, or another request could take that memory in between. `part(0)` is a separate, empty
     // reservation of the same client, which ends with this function.
     let length = response.body().size_hint().lower();
-    let memory = response.extensions().get::<Reservation>().map(|reservation| reservation.part(0));
+    let memory = response.extensions().get::<Reservation>().map(Reservation::separate);
     if let Some(memory) = &memory {
         memory.force(length);
     }

@@ -70,7 +70,9 @@ impl Decoder {
         // Data is passed on as it arrives. Other payloads are short, and are needed whole.
         let available = frame.left.min(input.len() as u64);
         let is_data = matches!(frame.opcode, OpCode::Data(_));
-        if available < frame.left && (available == 0 || !is_data) {
+        let is_complete = available == frame.left;
+        let has_partial_data = is_data && available > 0;
+        if !is_complete && !has_partial_data {
             return Ok(None);
         }
 
@@ -115,7 +117,8 @@ impl Decoder {
             }
             OpCode::Data(kind) => {
                 // The first frame of a message says whether it is text or binary. All others must say `Continue`.
-                if (kind == Data::Continue) != self.is_in_message {
+                let is_continuation = kind == Data::Continue;
+                if is_continuation != self.is_in_message {
                     return Err(Violation("the frames of a message are out of order"));
                 }
                 self.is_in_message = !header.is_final;
