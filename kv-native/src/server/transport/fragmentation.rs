@@ -122,7 +122,8 @@ mod tests {
         let mut queues = Splitter::of([bulk, large, unused]);
         let mut joiner = Joiner::default();
         let mut arrived = Vec::new();
-        let (from_bulk, from_large) = (0, 1);
+        let from_bulk = 0;
+        let from_large = 1;
         for queue in [from_large, from_bulk, from_bulk, from_large, from_bulk, from_large] {
             let frame = queues[queue].next().await.unwrap();
             assert!(frame.len() <= PART_BYTES + 1);
