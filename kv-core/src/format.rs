@@ -36,6 +36,7 @@
 pub mod backup;
 pub(crate) mod causal;
 pub(crate) mod check;
+pub(crate) mod key_record;
 pub mod keys;
 pub(crate) mod node;
 pub(crate) mod raft;
@@ -119,6 +120,10 @@ records! {
     154 => strong::CheckedSession,
     155 => strong::ReplyPart<'_>,
     156 => strong::SessionStepwise,
+    157 => strong::LargeValueCommand,
+    158 => strong::StoredWithoutValue,
+    159 => strong::LargeValue<'_>,
+    160 => strong::EventWithOldValue,
 }
 
 /// A key of the store with its value, which is itself a record or empty.
@@ -187,7 +192,10 @@ pub fn version_of(message: &Message) -> ClusterVersion {
         Message::Strong(messages) if messages.iter().any(refuses_reused_seq) => {
             ClusterVersion::CHECKED_SESSIONS
         }
-        Message::Raft(messages) if messages.iter().any(appends_session_command) => {
+        Message::Raft(messages) if appends_any(messages, &[strong::LargeValueCommand::TAG]) => {
+            ClusterVersion::LARGE_VALUES
+        }
+        Message::Raft(messages) if appends_any(messages, &SESSION_COMMANDS) => {
             ClusterVersion::CHECKED_SESSIONS
         }
         _ => ClusterVersion::OLDEST,
@@ -202,16 +210,17 @@ fn refuses_reused_seq(message: &StrongMessage) -> bool {
     matches!(error, RequestError::Invalid(Invalid::ReusedSeq { .. }))
 }
 
-/// Whether a message carries a log entry for sessions that version 4 cannot decode. The first byte of a command is the
-/// tag of its record.
-fn appends_session_command(message: &RaftMessage) -> bool {
-    let RaftBody::Append { entries, .. } = &message.body else { return false };
-    entries.iter().any(|entry| match &entry.payload {
-        Payload::Command(command) => matches!(
-            command.first(),
-            Some(&strong::SessionCommand::TAG | &strong::SessionStepwise::TAG)
-        ),
-        Payload::Empty | Payload::Membership(_) => false,
+/// The tags of the commands for sessions that version 4 cannot decode.
+const SESSION_COMMANDS: [u8; 2] = [strong::SessionCommand::TAG, strong::SessionStepwise::TAG];
+
+/// Whether any of the messages carries a log entry whose command has one of these tags.
+fn appends_any(messages: &[RaftMessage], tags: &[u8]) -> bool {
+    messages.iter().any(|message| {
+        let RaftBody::Append { entries, .. } = &message.body else { return false };
+        entries.iter().any(|entry| match &entry.payload {
+            Payload::Command(command) => command.first().is_some_and(|tag| tags.contains(tag)),
+            Payload::Empty | Payload::Membership(_) => false,
+        })
     })
 }
 

@@ -110,11 +110,12 @@ mod scrub;
 mod store;
 mod sweep;
 mod table;
+mod value_tables;
 mod varint;
 
 pub use batch::{Batch, Change, Key};
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub use compaction::Compaction;
+pub use compaction::{Compaction, Flush, FlushedTables};
 pub use job::{Job, JobResult};
 pub use log_recovery::{Cut, Damage, Fault, OpenError, Recovery};
 pub use log_writer::StoreError;

@@ -84,9 +84,10 @@ use self::requests::Requests;
 pub use self::requests::{OPERATIONS_MAX, WATCHES_MAX};
 pub(crate) use self::shard::state_location::stream_of;
 pub use self::shard::state_location::{digest, peek};
+pub use self::shard::value_check::{ValueMismatch, check_large_values};
 use self::shard::{Shards, state_location};
 use self::store_key::{KIND_BYTES, PREFIX_BYTES};
-pub use self::store_key::{data as data_key, describe_key, value_of};
+pub use self::store_key::{ShownValue, data as data_key, describe_key, value_of};
 
 use crate::io::outbox::Outbox;
 use crate::model::id::{

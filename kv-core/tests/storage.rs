@@ -15,4 +15,5 @@ mod manifests;
 mod model;
 mod removals;
 mod slow_reads;
+mod sweeps;
 mod write_path;

@@ -44,7 +44,8 @@ pub(crate) const OF_NODES: &[Check] =
     &[end_state::bounded, longest_step::check, end_state::renewals_are_needed];
 
 /// The checks of the replicas of `strong`, after the final reads.
-pub(crate) const OF_SHARDS: &[Check] = &[end_state::equal_shards, end_state::repaired];
+pub(crate) const OF_SHARDS: &[Check] =
+    &[end_state::equal_shards, end_state::repaired, end_state::large_values_are_named];
 
 /// The checks of single reads and writes, after the final reads.
 pub(crate) const OF_OPERATIONS: &[Check] =

@@ -193,7 +193,7 @@ fn plans_for(bug: Bug) -> Vec<Plan> {
         }
         // Only varied runs have the client that scans.
         Bug::ScanIgnoresContext => vec![Plan { varied: true, ..with_faults("loss,cut,pause") }],
-        Bug::DigestIgnored => vec![Plan { varied: true, ..Plan::default() }],
+        Bug::DigestIgnored | Bug::OldValueKept => vec![Plan { varied: true, ..Plan::default() }],
         _ => vec![Plan::default(), with_faults("loss,cut,pause")],
     };
     if !Bug::CAUSAL.contains(&bug) {

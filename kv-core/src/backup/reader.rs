@@ -13,8 +13,9 @@ use thiserror::Error;
 
 use crate::causal;
 use crate::format::backup::{Description, Page, Part, SavedKey};
+use crate::format::key_record::{KeyRecord, Value};
 use crate::format::keys::shard::{DATA, DELETIONS, EXPIRING, INFO, LEASED, LEASES};
-use crate::format::strong::{Deletions, End, Info, Stored, StoredLease};
+use crate::format::strong::{Deletions, End, Info, StoredLease};
 use crate::format::{self, Entry};
 use crate::model::causality::{Version, partition_of};
 use crate::model::id::{LeaseId, Revision, ShardId};
@@ -183,7 +184,7 @@ fn strong_item<'a>(
             return Ok(None);
         }
         [DATA, key @ ..] if (1..=STRONG_KEY_BYTES_MAX).contains(&(key.len() as u64)) => {
-            let stored = format::decode_borrowed(value).map_err(|_| malformed)?;
+            let stored = KeyRecord::decode(value).map_err(|_| malformed)?;
             let latest = Revision(u64::MAX);
             // Ask as of the highest possible revision, so that every delete in progress counts.
             let is_deleted = deletions.hiding(key, &stored, latest).is_some();
@@ -191,7 +192,10 @@ fn strong_item<'a>(
                 return Ok(None);
             }
 
-            let Stored { end, value, .. } = stored;
+            // A backup has every value inside its record.
+            let KeyRecord { end, value: Value::Inline(value), .. } = stored else {
+                return Err(malformed);
+            };
             let expires = if let End::At(time) = end { Some(time) } else { None };
             let lease = if let End::With(lease) = end { Some(lease) } else { None };
             Item::Strong { shard, key, value, expires, lease }
@@ -226,7 +230,7 @@ fn causal_item(Entry { key, value }: Entry<'_>) -> Result<Option<Item<'_>>, Malf
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::strong::Deletion;
+    use crate::format::strong::{Deletion, Stored};
     use crate::model::auth::KeyRange;
 
     #[test]

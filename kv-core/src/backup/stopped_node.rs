@@ -25,7 +25,7 @@ use crate::eventual::{object_key, parse_object_key, record_of};
 use crate::format::backup::{Description, Page, Part};
 use crate::format::keys::{self, IDENTITY, LAYOUT, SETTINGS};
 use crate::format::node::Identity;
-use crate::format::{self, Entry};
+use crate::format::{self, Entry, key_record};
 use crate::model::auth::Auth;
 use crate::model::causality::PARTITIONS;
 use crate::model::error::ReadFault;
@@ -221,8 +221,9 @@ impl StoppedNode {
                 self.steps.push_front(Step::Range(part, item.key.to_vec(), end));
                 break;
             }
-            bytes += item.key.len() + item.value.len();
-            found.push((item.key.to_vec(), item.value.to_vec()));
+            let value = self.saved_value(item.key, item.value, disk).map_err(unusable)?;
+            bytes += item.key.len() + value.len();
+            found.push((item.key.to_vec(), value));
         }
 
         let entries = found.iter().map(|(key, value)| Entry { key, value });
@@ -233,6 +234,14 @@ impl StoppedNode {
             Part::Strong(_) | Part::Causal(_) => Page::Entries(entries.collect()),
         };
         Ok(Some(format::encode(&page).into()))
+    }
+
+    /// The value of an entry of the store as a backup has it, which is with any large value inside its record.
+    fn saved_value(&self, key: &[u8], value: &[u8], disk: &dyn Disk) -> Result<Bytes, ReadFault> {
+        let Some(value_key) = key_record::value_key_of(key, value) else {
+            return Ok(Bytes::copy_from_slice(value));
+        };
+        key_record::with_value(value, self.store.peek(&value_key, disk)?.as_deref())
     }
 }
 

@@ -64,6 +64,20 @@ pub const PROMISES: &[u8] = b"m/promises/";
 /// The exclusive end of the range of keys that begin with [`PROMISES`]. In ASCII, `0` comes right after `/`.
 pub const PROMISES_END: &[u8] = b"m/promises0";
 
+/// The length of a shard's prefix: the byte [`SHARDS`], and four bytes for the number of the shard.
+pub(crate) const SHARD_PREFIX_BYTES: usize = 5;
+
+/// If a key belongs to a shard of `strong`, returns its kind, which is one of the bytes in [`shard`].
+pub(crate) fn kind_in_shard(key: &[u8]) -> Option<u8> {
+    if key.first() == Some(&SHARDS) { key.get(SHARD_PREFIX_BYTES).copied() } else { None }
+}
+
+/// If a key is that of a large value, returns the prefix that it shares with the other large values of its shard.
+pub(crate) fn large_values_prefix(key: &[u8]) -> Option<&[u8]> {
+    let is_large_value = kind_in_shard(key) == Some(shard::VALUES);
+    if is_large_value { key.get(..=SHARD_PREFIX_BYTES) } else { None }
+}
+
 /// The parts of a Raft group.
 pub mod group {
     /// The base of the log: the last compacted entry, and the membership at that point.
@@ -91,7 +105,7 @@ pub mod shard {
     /// A session. Its name follows.
     pub const SESSIONS: u8 = b'c';
 
-    /// The value under a client's key, which follows.
+    /// The current record of a client's key, which follows.
     pub const DATA: u8 = b'd';
 
     /// An event of the history, which names a changed key. The revision and the event's position in it follow.
@@ -106,8 +120,8 @@ pub mod shard {
     /// A lease. Its id follows.
     pub const LEASES: u8 = b'l';
 
-    /// The value that a revision has replaced or deleted. The client's key and the revision follow. The key is escaped,
-    /// so that its end can be recognized.
+    /// The record that a revision has replaced or deleted. The client's key and the revision follow. The key is
+    /// escaped, so that its end can be recognized.
     pub const OLD: u8 = b'o';
 
     /// A part of a large reply that a session remembers. The session, the number of the write and the number of the
@@ -117,4 +131,10 @@ pub mod shard {
     /// Says that something expires, and has no value. The time follows, and then [`DATA`] with a client's key or
     /// [`LEASES`] with a lease.
     pub const EXPIRING: u8 = b'x';
+
+    /// A large value. The revision that wrote it follows, and the position of that change in the revision.
+    ///
+    /// These keys ascend with time, and none is put twice unless a range with it was removed in between. The store
+    /// relies on both when it keeps large values out of its merges.
+    pub const VALUES: u8 = b'y';
 }

@@ -58,6 +58,19 @@ pub(crate) struct SessionCommand(pub(crate) Command);
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SessionStepwise(pub(crate) Stepwise);
 
+/// A command that may put large values, which the shard then stores apart from their keys. Its sessions follow the rules
+/// of cluster version 5.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LargeValueCommand {
+    /// A value is large if it has more bytes than this.
+    pub(crate) small_bytes_max: u32,
+    /// As in [`Stepwise`]. `None` if the command leaves nothing to later ones.
+    pub(crate) portion: Option<Portion>,
+    /// As in [`Stepwise`].
+    pub(crate) keys_max: u32,
+    pub(crate) command: Command,
+}
+
 /// The limits of one step of a deletion, which ends at whichever is reached first. The last record may exceed `bytes`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Portion {
@@ -146,7 +159,7 @@ pub(crate) struct Info {
     pub(crate) expiries_from: LogTime,
 }
 
-/// What the store keeps under a client's key.
+/// The record of a client's key, with its value. [`super::key_record`] reads this form and the next alike.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Stored<'a> {
     /// The revision that wrote the value.
@@ -158,6 +171,32 @@ pub(crate) struct Stored<'a> {
     pub(crate) end: End,
     #[serde(borrow, serialize_with = "super::as_bytes")]
     pub(crate) value: &'a [u8],
+}
+
+/// Like [`Stored`], for a key whose value is a [`LargeValue`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct StoredWithoutValue {
+    pub(crate) revision: Revision,
+    pub(crate) created: Revision,
+    pub(crate) version: u64,
+    pub(crate) end: End,
+    pub(crate) value_bytes: u32,
+    /// The position of this write among the changes of `revision`.
+    pub(crate) position: u32,
+}
+
+/// A value that is stored by itself, under the place of the change that wrote it.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct LargeValue<'a>(
+    #[serde(borrow, serialize_with = "super::as_bytes")] pub(crate) &'a [u8],
+);
+
+/// Where a change is in the history of its shard.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct EventPlace {
+    pub(crate) revision: Revision,
+    /// The number of the change within its revision, counted from 0.
+    pub(crate) position: u32,
 }
 
 /// When a record expires: never, at a time, or together with a lease.
@@ -185,8 +224,16 @@ pub(crate) struct Event {
     pub(crate) key: Bytes,
     pub(crate) is_delete: bool,
     pub(crate) at: LogTime,
-    /// The size of the old value that is kept; 0 if none is.
+    /// The size of the old record that is kept, with its value; 0 if none is.
     pub(crate) old_bytes: u64,
+}
+
+/// An event whose old record has a [`LargeValue`]. The event names that value, so that removing it from the history
+/// needs no lookup.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct EventWithOldValue {
+    pub(crate) event: Event,
+    pub(crate) old_value: EventPlace,
 }
 
 /// The large deletes of a shard.

@@ -21,6 +21,8 @@ impl ClusterVersion {
     /// Lets a session of `strong` remember a digest of each request, and answers of any size. Also lets a shard end an
     /// old session to make room for a new one.
     pub const CHECKED_SESSIONS: Self = Self(5);
+    /// Lets a shard of `strong` store a large value apart from the record of its key.
+    pub const LARGE_VALUES: Self = Self(5);
     /// Lets the event ids of `strong` and the cursors of backups name their cluster.
     pub const MARKED_POSITIONS: Self = Self(5);
     /// The oldest version that this release supports.

@@ -71,8 +71,10 @@ pub fn describe_value(key: &[u8], value: &[u8]) -> String {
     {
         return value.as_deref().map_or_else(|| "deleted".into(), describe_bytes);
     }
-    if let Some(value) = strong::value_of(key, value) {
-        return describe_bytes(&value);
+    match strong::value_of(key, value) {
+        Some(strong::ShownValue::Inline(value)) => return describe_bytes(value),
+        Some(strong::ShownValue::Large(bytes)) => return format!("a large value of {bytes} bytes"),
+        None => {}
     }
     if parse_reservation_key(key).is_some()
         && let Some((end, _)) = parse_reservation(value)

@@ -189,6 +189,16 @@ impl<'a> Inspector<'a> {
         state.shards().filter_map(describe).collect()
     }
 
+    /// The first shard whose large values disagree with its records, if there is any. Shards that cannot be read are
+    /// skipped. This reads all records and values, so it is for checkers only.
+    #[must_use]
+    pub fn value_mismatch(self, disk: &dyn Disk) -> Option<(ShardId, strong::ValueMismatch)> {
+        self.node.keyspaces.strong.shards().find_map(|shard| {
+            let mismatch = strong::check_large_values(shard, &self.node.store, disk).ok()??;
+            Some((shard, mismatch))
+        })
+    }
+
     /// The shards whose local state is damaged, until a snapshot replaces it.
     #[must_use]
     pub fn damaged_shards(self) -> &'a BTreeSet<ShardId> {

@@ -133,6 +133,8 @@ pub enum Bug {
     ActorForEachStart = 141,
     /// Strong: a session reuses a number for a different request, and gets the answer of the earlier request.
     DigestIgnored = 142,
+    /// A large value of `strong` stays when its record leaves the history.
+    OldValueKept = 143,
 }
 
 /// A constant of the core that the page can alter, to show what it is for.
@@ -255,6 +257,7 @@ impl Bug {
         Self::SessionsNotInSnapshot,
         Self::ReadUnconfirmed,
         Self::WallClockInLog,
+        Self::OldValueKept,
     ];
 
     /// The bugs in the `causal` keyspace.

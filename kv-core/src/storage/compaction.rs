@@ -16,11 +16,14 @@
 //!
 //! A block that cannot be read is never skipped silently. Its keys are reported as *suspect*, and reads of them fail.
 
+mod flush;
 mod outputs;
 mod picker;
 mod retention;
 
+pub use flush::{Flush, FlushedTables};
 pub(super) use picker::{Pick, covered, level_target, pick};
+pub(super) use retention::OlderVersions;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -32,14 +35,12 @@ use self::outputs::Outputs;
 use self::retention::Retain;
 use super::job::JobResult;
 use super::manifest::Suspect;
-use super::memtable::Memtable;
 use super::merge::{Bounds, Direction, KeyRange, Merge, Source};
 use super::options::TableForm;
 use super::range_tombstones::{Ranges, cover};
 use super::table::TableMeta;
 use super::table::iterator::Extent;
 use super::table::reader::{Table, Unreadable};
-use crate::model::id::FileId;
 use crate::storage::ANY_SERIAL;
 use crate::storage::disk::{DiskError, JobDisk};
 
@@ -53,8 +54,8 @@ pub struct Compaction {
     pub(super) runs: Vec<Vec<TableMeta>>,
     /// The level that the new tables belong to.
     pub(super) level: u64,
-    /// Whether no older versions of these keys exist outside the inputs.
-    pub(super) is_deepest: bool,
+    /// Where older versions may exist outside the inputs. Only there must removals stay.
+    pub(super) older: OlderVersions,
     /// The file numbers that are reserved for the new tables.
     pub(super) numbers: TableNumbers,
     /// The size in bytes at which the next table begins.
@@ -71,53 +72,6 @@ pub struct Compaction {
 pub(super) struct TableNumbers {
     pub(super) first: u64,
     pub(super) count: u64,
-}
-
-/// Writes a memtable to a table, for [`super::Job::Flush`].
-pub(super) fn flush(
-    memtable: &Arc<Memtable>,
-    table: FileId,
-    form: TableForm,
-    snapshots: &[u64],
-    disk: &mut dyn JobDisk,
-) -> Result<Option<TableMeta>, DiskError> {
-    let source = Source::memory(Arc::clone(memtable), &Bounds::ALL, Direction::Forward);
-    let mut merge = Merge::new(alloc::vec![source], Direction::Forward);
-    let ranges = memtable.ranges().clone();
-
-    // Tables may hold older versions, so a flush must keep removals.
-    let is_deepest = false;
-    let mut retain = Retain::new(snapshots.to_vec(), ranges.clone(), is_deepest);
-
-    // A flush writes one table, however large.
-    let numbers = TableNumbers { first: table.number(), count: 1 };
-    let table_bytes = u64::MAX;
-    let mut outputs = Outputs::new(form, numbers, table_bytes, ranges);
-
-    match write_memtable(&mut merge, &mut retain, &mut outputs, disk) {
-        Ok(()) => Ok(outputs.finished.into_iter().next()),
-        Err(error) => {
-            outputs.remove_files(numbers.first, disk);
-            Err(error)
-        }
-    }
-}
-
-fn write_memtable(
-    versions: &mut Merge,
-    retain: &mut Retain,
-    outputs: &mut Outputs,
-    disk: &mut dyn JobDisk,
-) -> Result<(), DiskError> {
-    // `settle` moves to the first version, and `step` to the next. Reading a memtable cannot fail.
-    let _ = versions.settle(&*disk);
-    while let Some(version) = versions.current() {
-        if let Some(kept) = retain.keep(version) {
-            outputs.add(kept, disk)?;
-        }
-        let _ = versions.step(&*disk);
-    }
-    outputs.finish(disk)
 }
 
 impl Compaction {
@@ -142,24 +96,23 @@ impl Compaction {
             sources.push(Source::level(tables, &Bounds::ALL, Direction::Forward, Extent::Whole));
         }
 
+        // A removed range that all readers see can go, unless it hides something outside the inputs.
         let mut kept_ranges = ranges.clone();
-        if self.is_deepest {
-            // No older versions remain outside the inputs, so the removals that all readers see can go.
-            kept_ranges.drop_upto(self.seen_by_all());
-        }
+        kept_ranges
+            .drop_upto(self.seen_by_all(), |piece| self.older.may_be_in(&piece.start, &piece.end));
         let mut outputs = Outputs::new(self.form, self.numbers, self.table_bytes, kept_ranges);
         outputs.boundaries.extend(self.boundaries.iter().cloned());
 
-        let retain = Retain::new(self.snapshots.clone(), ranges.clone(), self.is_deepest);
+        let retain = Retain::new(self.snapshots.clone(), ranges.clone(), self.older.clone());
         let mut merge = Merge::new(sources, Direction::Forward);
         match self.write_kept_versions(&mut merge, retain, &ranges, &mut outputs, disk) {
-            // With `is_deepest`, the merge has dropped removals and reset serial numbers. But reads need both to tell
+            // The merge may have dropped removals and reset serial numbers. But reads need both to tell
             // whether a suspect key has changed since the loss. So the merge is repeated, and keeps them.
-            Ok(lost) if self.is_deepest && !lost.is_empty() => {
+            Ok(lost) if self.older != OlderVersions::Anywhere && !lost.is_empty() => {
                 for table in &outputs.finished {
                     disk.remove(table.file)?;
                 }
-                Self { is_deepest: false, ..self.clone() }.run(disk)
+                Self { older: OlderVersions::Anywhere, ..self.clone() }.run(disk)
             }
             Ok(lost) => Ok(JobResult::Compacted { tables: outputs.finished, lost }),
             Err(error) => {

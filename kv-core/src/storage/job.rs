@@ -6,16 +6,13 @@
 //! the next start removes the unfinished files. A repeated job writes the same bytes.
 
 use alloc::boxed::Box;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 
-use super::compaction::{self, Compaction};
+use super::compaction::{Compaction, Flush, FlushedTables};
 use super::manifest::{self, Suspect};
-use super::memtable::Memtable;
-use super::options::TableForm;
 use super::scrub;
 use super::sweep::Sweep;
 use super::table::TableMeta;
@@ -27,19 +24,8 @@ use crate::storage::disk::{DiskError, JobDisk};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum Job {
-    /// Write a memtable to a table.
-    Flush {
-        /// The frozen memtable.
-        #[serde(serialize_with = "serialize_memtable")]
-        memtable: Arc<Memtable>,
-        /// The file that the new table is written to.
-        table: FileId,
-        /// The block size, filter size and compression of the new table.
-        form: TableForm,
-        /// The serial numbers of all snapshots that are still held, ascending. The table keeps the older values that
-        /// these snapshots can still read.
-        snapshots: Vec<u64>,
-    },
+    /// Write a memtable to tables.
+    Flush(Flush),
     /// Merge tables into tables of a deeper level.
     Compact(Compaction),
     /// Write a table again without its deleted and replaced data, if there is enough of that.
@@ -67,8 +53,8 @@ pub enum Job {
 /// The result of a job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub enum JobResult {
-    /// The result of [`Job::Flush`]: the table, unless there was nothing to write.
-    Flushed(Option<Box<TableMeta>>),
+    /// The result of [`Job::Flush`].
+    Flushed(Box<FlushedTables>),
     /// The result of [`Job::Compact`], and of a [`Job::Sweep`] that has replaced its table.
     Compacted {
         /// The tables that replace the inputs.
@@ -100,9 +86,8 @@ impl Job {
     /// be trusted.
     pub fn run(&self, disk: &mut dyn JobDisk) -> Result<JobResult, DiskError> {
         match self {
-            Self::Flush { memtable, table, form, snapshots } => {
-                compaction::flush(memtable, *table, *form, snapshots, disk)
-                    .map(|table| JobResult::Flushed(table.map(Box::new)))
+            Self::Flush(flush) => {
+                flush.run(disk).map(|tables| JobResult::Flushed(Box::new(tables)))
             }
             Self::Compact(compaction) => compaction.run(disk),
             Self::Sweep(sweep) => sweep.run(disk),
@@ -136,14 +121,7 @@ impl Job {
             | Self::Sweep(_)
             | Self::VerifySegment { .. }
             | Self::VerifyTable { .. } => true,
-            Self::Flush { .. } | Self::Install { .. } | Self::Remove { .. } => false,
+            Self::Flush(_) | Self::Install { .. } | Self::Remove { .. } => false,
         }
     }
-}
-
-fn serialize_memtable<S: Serializer>(
-    memtable: &Arc<Memtable>,
-    serializer: S,
-) -> Result<S::Ok, S::Error> {
-    memtable.as_ref().serialize(serializer)
 }

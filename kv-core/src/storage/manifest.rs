@@ -126,6 +126,7 @@ pub(super) struct Flushed {
 }
 
 pub(super) const LEVELS: usize = 7;
+pub(super) const LAST_LEVEL: usize = LEVELS - 1;
 
 /// The version of the format that this release writes, and the only one that it reads.
 const FORMAT: u32 = 3;

@@ -4,6 +4,8 @@
 //! *pin*: a snapshot of the store, with the ranges of keys to read. Each page comes with a cursor, which names the pin
 //! and the key at which the next page begins. A pin keeps the store from freeing replaced values, so it ends with its
 //! last page, or when nobody has read it for a while.
+//!
+//! The store keeps a large value of `strong` apart from the record of its key. A page has it inside that record.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -12,8 +14,9 @@ use core::task::{Poll, ready};
 use bytes::Bytes;
 
 use crate::format::backup::Page;
+use crate::format::key_record::{self, ValueKey};
 use crate::format::{self, Entry};
-use crate::model::error::{RequestError, Unavailable};
+use crate::model::error::{ReadFault, RequestError, Unavailable};
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::limit::Limit;
 use crate::model::request::ReplyLimit;
@@ -164,12 +167,13 @@ impl Pin {
         &self,
         from: &[u8],
         limits: PageLimits,
-        store: &Store,
+        store: &mut Store,
         disk: &dyn Disk,
     ) -> Result<(Bytes, Option<Bytes>), RequestError> {
         // A scan only lends its items, so all keys and values are copied into one buffer, and cut apart afterwards.
         let mut bytes = Vec::new();
         let mut lengths = Vec::new();
+        let mut page_bytes = 0;
         let mut next = None;
         let mut scan_budget = limits.skipped_keys;
         // Earlier pages have covered the ranges that end by `from`. Setting `next` ends this page.
@@ -184,7 +188,8 @@ impl Pin {
                         bytes.extend_from_slice(item.key);
                         bytes.extend_from_slice(item.value);
                         lengths.push((item.key.len(), item.value.len()));
-                        if limits.bytes <= bytes.len() {
+                        page_bytes += saved_bytes(item.key, item.value);
+                        if limits.bytes <= page_bytes {
                             next = Some(successor(item.key));
                         }
                     }
@@ -201,11 +206,45 @@ impl Pin {
             rest = after_value;
             Entry { key, value }
         };
-        let page = Page::Entries(lengths.into_iter().map(entry).collect());
+        let mut entries: Vec<Entry<'_>> = lengths.into_iter().map(entry).collect();
+
+        let whole_records = self.read_large_values(&entries, store, disk)?;
+        for (index, record) in &whole_records {
+            entries[*index].value = record;
+        }
 
         // The extra eighth is a guess at what the encoding adds.
-        let mut encoded = Vec::with_capacity(bytes.len() + bytes.len() / 8);
-        format::encode_onto(&page, &mut encoded);
+        let mut encoded = Vec::with_capacity(page_bytes + page_bytes / 8);
+        format::encode_onto(&Page::Entries(entries), &mut encoded);
         Ok((encoded.into(), next))
     }
+
+    /// For each entry that refers to a large value, returns its record with that value inside, by the entry's index.
+    fn read_large_values(
+        &self,
+        entries: &[Entry<'_>],
+        store: &mut Store,
+        disk: &dyn Disk,
+    ) -> Result<BTreeMap<usize, Bytes>, ReadFault> {
+        let mut value_keys: BTreeMap<usize, ValueKey> = BTreeMap::new();
+        for (index, entry) in entries.iter().enumerate() {
+            if let Some(value_key) = key_record::value_key_of(entry.key, entry.value) {
+                value_keys.insert(index, value_key);
+            }
+        }
+        store.expect_lookups(value_keys.values(), disk)?;
+
+        let mut records = BTreeMap::new();
+        for (index, value_key) in value_keys {
+            let stored = store.get_at(&self.snapshot, &value_key, disk)?.map(|(bytes, _)| bytes);
+            records.insert(index, key_record::with_value(entries[index].value, stored.as_deref())?);
+        }
+        Ok(records)
+    }
+}
+
+/// The size of an entry of the store in a page.
+fn saved_bytes(key: &[u8], value: &[u8]) -> usize {
+    let has_large_value = key_record::value_key_of(key, value).is_some();
+    key.len() + if has_large_value { key_record::full_size(value) as usize } else { value.len() }
 }

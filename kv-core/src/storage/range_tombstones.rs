@@ -44,6 +44,12 @@ impl Ranges {
         is_sorted && self.pieces.iter().all(Piece::is_valid)
     }
 
+    /// Whether any of these keys was removed.
+    pub(super) fn overlaps(&self, start: &[u8], end: &[u8]) -> bool {
+        let first_candidate = self.pieces.partition_point(|piece| piece.end.as_ref() <= start);
+        self.pieces.get(first_candidate).is_some_and(|piece| piece.start.as_ref() < end)
+    }
+
     /// The newest serial number, at most `upto`, at which a removal covered the key.
     pub(super) fn newest_removal(&self, key: &[u8], upto: u64) -> Option<u64> {
         self.piece_containing(key)?.serials.iter().copied().find(|serial| *serial <= upto)
@@ -115,10 +121,13 @@ impl Ranges {
         Self { pieces: clipped.collect() }
     }
 
-    /// Drops the removals up to `serial`. Call this only if the versions that they hide are dropped too.
-    pub(super) fn drop_upto(&mut self, serial: u64) {
+    /// Drops the removals up to `serial`, except in the pieces that are still needed. Call this only if the versions
+    /// that they hide are dropped too.
+    pub(super) fn drop_upto(&mut self, serial: u64, is_needed: impl Fn(&Piece) -> bool) {
         for piece in &mut self.pieces {
-            piece.serials.retain(|at| *at > serial);
+            if !is_needed(piece) {
+                piece.serials.retain(|at| *at > serial);
+            }
         }
         self.pieces.retain(|piece| !piece.serials.is_empty());
     }

@@ -52,6 +52,7 @@ use super::manifest::{Flushed, Manifest};
 use super::memtable::Memtable;
 use super::options::StoreOptions;
 use super::prefetcher::Prefetcher;
+use super::value_tables::NewValues;
 use crate::model::id::LogPosition;
 use crate::primitives::invariant;
 use crate::storage::disk::{Disk, DiskError};
@@ -63,6 +64,8 @@ pub struct Store {
     log: Log,
     /// The memtable that takes new changes.
     active: Arc<Memtable>,
+    /// The large values in the active memtable.
+    new_values: NewValues,
     /// The size at which the active memtable is frozen.
     active_bytes_max: u64,
     /// The size limit of the first memtable, and of each one after an early flush. See [`Self::stagger_flushes`].
@@ -104,6 +107,8 @@ pub struct Store {
 #[derive(Clone, Debug)]
 struct Frozen {
     memtable: Arc<Memtable>,
+    /// The large values in the memtable.
+    new_values: NewValues,
     /// What the manifest records once this memtable is in a table.
     flushed: Flushed,
     /// The log must be durable up to here before the manifest may refer to the table. Otherwise, a crash could
@@ -267,10 +272,16 @@ impl Store {
 
         self.has_open_batch = true;
         self.insert(part);
+        for change in part.changes() {
+            if let Change::Put { key, value } = change {
+                self.new_values.on_put(key, value);
+            }
+        }
 
         let newest_snapshot = self.snapshots.last().copied().unwrap_or(0);
         for (key, value) in shared {
             self.empty_ranges.get_mut().on_put(&key);
+            self.new_values.on_put(&key, &value);
             self.serial += 1;
             self.count_added(key.len() + value.len());
             let active = Arc::make_mut(&mut self.active);
@@ -431,6 +442,7 @@ impl Store {
             options,
             log,
             active: Arc::new(memtable),
+            new_values: NewValues::default(),
             active_bytes_max: options.memtable_bytes,
             first_bytes_max: options.memtable_bytes,
             frozen: VecDeque::new(),
@@ -547,6 +559,7 @@ impl Store {
         let memtable = core::mem::take(&mut self.active);
         self.frozen.push_back(Frozen {
             memtable,
+            new_values: core::mem::take(&mut self.new_values),
             flushed,
             end: self.log.end,
             state: FlushState::Waiting,

@@ -6,6 +6,7 @@
 //! A *version* is one value or removal of a key, and its serial number says how new it is. It is dead if a newer
 //! change hides it from every reader, including all snapshots. A removal is also dead if nothing is left for it to
 //! hide. The job reads the table twice: first to measure what is dead, and then, if that is enough, to copy the rest.
+//! Most tables of a pass have too little dead data. So the job first *estimates* that from a few blocks, and often stops.
 //!
 //! A table may also hold *removed ranges*, each of which removes all keys in a range at once. A sweep keeps them all.
 
@@ -30,6 +31,12 @@ use crate::storage::disk::{Disk, DiskError, JobDisk};
 /// The size of the cache for the blocks of newer tables, in bytes. Neighbouring keys are in the same blocks.
 const CACHE_BYTES: u64 = 4 << 20;
 
+/// How many blocks an estimate reads.
+const SAMPLED_BLOCKS: u64 = 64;
+
+/// A sweep stops after its estimate if that is more than this many percentage points too low.
+const ESTIMATE_MARGIN_PERCENT: u64 = 10;
+
 /// A sweep: the table, and everything that determines the result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Sweep {
@@ -47,17 +54,24 @@ pub struct Sweep {
     pub(super) keeps_removals: bool,
     /// The table stays as it is unless more than this percentage of its bytes is dead.
     pub(super) dead_percent: u64,
+    /// Whether an estimate may end the sweep. It can be wrong, so that a table waits for the next pass.
+    pub(super) may_estimate: bool,
     /// The file of the new table.
     pub(super) output: FileId,
     pub(super) form: TableForm,
 }
 
-/// How much of a table is still needed.
-struct Measurement {
-    /// For each version, in the order of the table, whether it is needed.
-    needed: Vec<bool>,
-    /// The bytes of the keys and values that are not needed.
-    dead_bytes: u64,
+/// Decides which versions of the table are dead. It must get them in the order of the table.
+struct Judge<'a> {
+    sweep: &'a Sweep,
+    table: &'a Table,
+    newer: Vec<Table>,
+    /// The older tables. `None` if all removals stay anyway, or there are none.
+    older: Option<Vec<Table>>,
+    cache: Cache,
+    /// The versions of a key come newest first. Once all readers see one of them, it hides the rest of that key's
+    /// versions. This is the latest key for which that has happened.
+    hidden_key: Option<Vec<u8>>,
 }
 
 /// Why a sweep has ended early.
@@ -77,13 +91,10 @@ impl Sweep {
     /// Measures the table and perhaps writes it again, for [`super::Job::Sweep`].
     pub(super) fn run(&self, disk: &mut dyn JobDisk) -> Result<JobResult, DiskError> {
         let table = Arc::new(Table::open(self.table.clone(), &*disk));
-        let Ok(Measurement { needed, dead_bytes }) = self.measure(&table, &*disk) else {
-            // A damaged table ends the sweep without a change. Only a compaction can record what is lost.
+        // A damaged table ends the sweep without a change. Only a compaction can record what is lost.
+        let Ok(Some(needed)) = self.needed_versions(&table, &*disk) else {
             return Ok(JobResult::Kept);
         };
-        if dead_bytes * 100 <= self.table.properties.raw_bytes * self.dead_percent {
-            return Ok(JobResult::Kept);
-        }
 
         let written = self.write(&table, &needed, disk);
         if written.is_err() {
@@ -99,72 +110,36 @@ impl Sweep {
         }
     }
 
-    /// Decides for each version of the table whether it is needed.
-    fn measure(&self, table: &Arc<Table>, disk: &dyn Disk) -> Result<Measurement, Unreadable> {
-        let open = |tables: &[TableMeta]| -> Vec<Table> {
-            tables.iter().map(|meta| Table::open(meta.clone(), disk)).collect()
-        };
-        let drops_removals = !self.keeps_removals && self.table.properties.removals > 0;
-        let newer = open(&self.newer);
-        let older = if drops_removals { open(&self.older) } else { Vec::new() };
-        let mut cache = Cache::new(CACHE_BYTES);
+    /// For each version, in the order of the table, whether it is needed. `None` if too little of the table is dead.
+    fn needed_versions(
+        &self,
+        table: &Arc<Table>,
+        disk: &dyn Disk,
+    ) -> Result<Option<Vec<bool>>, Unreadable> {
+        let mut judge = Judge::new(self, table, disk);
+        let is_worth_estimating = table.index()?.len() as u64 > 2 * SAMPLED_BLOCKS;
+        if self.may_estimate
+            && is_worth_estimating
+            && judge.estimate_dead_percent(disk)? + ESTIMATE_MARGIN_PERCENT < self.dead_percent
+        {
+            return Ok(None);
+        }
 
         let mut needed = Vec::new();
         let mut dead_bytes = 0;
-        // The versions of a key come newest first. Once all readers see one of them, it hides the rest of that key's
-        // versions. `hidden_key` is the latest key for which that has happened.
-        let mut hidden_key: Option<Vec<u8>> = None;
         let mut versions = versions_of(table);
         versions.settle(disk)?;
-        while let Some(Version { key, serial, value }) = versions.current() {
-            let hash = bloom_filter::hash(key);
-            // A version may be hidden by the one before it, by a range that this table removes, or by a newer table.
-            let is_hidden = hidden_key.as_deref() == Some(key)
-                || table.ranges()?.hides(key, serial, self.seen_by_all)
-                || self.is_hidden_by(&newer, key, hash, &mut cache, disk)?;
-
-            let is_seen_by_all = serial <= self.seen_by_all;
-            if is_seen_by_all {
-                hidden_key = Some(key.to_vec());
-            }
-            // A removal must stay while an older table may have its key, or the old value would come back.
-            let is_useless_removal = is_seen_by_all
-                && drops_removals
-                && value.is_none()
-                && !older.iter().any(|other| other.may_contain(key, hash));
-
-            let is_dead = is_hidden || is_useless_removal;
+        while let Some(version) = versions.current() {
+            let is_dead = judge.is_dead(version, disk)?;
             if is_dead {
-                dead_bytes += (key.len() + value.map_or(0, <[u8]>::len)) as u64;
+                dead_bytes += raw_bytes(version);
             }
             needed.push(!is_dead);
             versions.step(disk)?;
         }
-        Ok(Measurement { needed, dead_bytes })
-    }
 
-    /// Whether one of the `newer` tables has a change of this key that every reader sees.
-    fn is_hidden_by(
-        &self,
-        newer: &[Table],
-        key: &[u8],
-        hash: u64,
-        cache: &mut Cache,
-        disk: &dyn Disk,
-    ) -> Result<bool, Unreadable> {
-        for table in newer.iter().filter(|table| table.meta.properties.spans(key)) {
-            let is_in_removed_range =
-                table.ranges()?.newest_removal(key, self.seen_by_all).is_some();
-            if is_in_removed_range {
-                return Ok(true);
-            }
-            if let Found::Version(..) =
-                table.find(key, hash, self.seen_by_all, Some(cache), disk)?
-            {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        let is_enough = dead_bytes * 100 > self.table.properties.raw_bytes * self.dead_percent;
+        Ok(is_enough.then_some(needed))
     }
 
     /// Writes the needed versions and all removed ranges. Returns `None` if there are neither.
@@ -189,6 +164,94 @@ impl Sweep {
         }
         writer.finish(table.ranges()?.clone(), disk).map_err(Interrupted::Disk)
     }
+}
+
+impl<'a> Judge<'a> {
+    fn new(sweep: &'a Sweep, table: &'a Table, disk: &dyn Disk) -> Self {
+        let open = |tables: &[TableMeta]| -> Vec<Table> {
+            tables.iter().map(|meta| Table::open(meta.clone(), disk)).collect()
+        };
+        let drops_removals = !sweep.keeps_removals && sweep.table.properties.removals > 0;
+        Self {
+            sweep,
+            table,
+            newer: open(&sweep.newer),
+            older: drops_removals.then(|| open(&sweep.older)),
+            cache: Cache::new(CACHE_BYTES),
+            hidden_key: None,
+        }
+    }
+
+    /// Estimates how much of the table is dead, from blocks at equal distances in its file.
+    fn estimate_dead_percent(&mut self, disk: &dyn Disk) -> Result<u64, Unreadable> {
+        let table = self.table;
+        let distance = table.index()?.blocks_end() / SAMPLED_BLOCKS;
+
+        let mut sum_of_percentages = 0;
+        for sample in 0..SAMPLED_BLOCKS {
+            let mut bytes = 0;
+            let mut dead_bytes = 0;
+            table.visit_block_at(sample * distance + distance / 2, disk, |version| {
+                bytes += raw_bytes(version);
+                if self.is_dead(version, disk)? {
+                    dead_bytes += raw_bytes(version);
+                }
+                Ok(())
+            })?;
+            sum_of_percentages += 100 * dead_bytes / bytes.max(1);
+
+            // The next block does not continue this one. It may even be the same, if the block is large.
+            self.hidden_key = None;
+        }
+        Ok(sum_of_percentages / SAMPLED_BLOCKS)
+    }
+
+    fn is_dead(&mut self, version: Version<'_>, disk: &dyn Disk) -> Result<bool, Unreadable> {
+        let Version { key, serial, value } = version;
+        let seen_by_all = self.sweep.seen_by_all;
+        let hash = bloom_filter::hash(key);
+
+        // A version may be hidden by the one before it, by a range that this table removes, or by a newer table.
+        let is_hidden = self.hidden_key.as_deref() == Some(key)
+            || self.table.ranges()?.hides(key, serial, seen_by_all)
+            || self.is_changed_in_newer_table(key, hash, disk)?;
+
+        let is_seen_by_all = serial <= seen_by_all;
+        if is_seen_by_all {
+            self.hidden_key = Some(key.to_vec());
+        }
+
+        // A removal must stay while an older table may have its key, or the old value would come back.
+        let lack_key = |tables: &[Table]| !tables.iter().any(|table| table.may_contain(key, hash));
+        let is_useless_removal =
+            is_seen_by_all && value.is_none() && self.older.as_deref().is_some_and(lack_key);
+        Ok(is_hidden || is_useless_removal)
+    }
+
+    /// Whether one of the newer tables has a change of this key that every reader sees.
+    fn is_changed_in_newer_table(
+        &mut self,
+        key: &[u8],
+        hash: u64,
+        disk: &dyn Disk,
+    ) -> Result<bool, Unreadable> {
+        let seen_by_all = self.sweep.seen_by_all;
+        for table in self.newer.iter().filter(|table| table.meta.properties.spans(key)) {
+            if table.ranges()?.newest_removal(key, seen_by_all).is_some() {
+                return Ok(true);
+            }
+            let found = table.find(key, hash, seen_by_all, Some(&mut self.cache), disk)?;
+            if let Found::Version(..) = found {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// The bytes of a version's key and value.
+fn raw_bytes(version: Version<'_>) -> u64 {
+    (version.key.len() + version.value.map_or(0, <[u8]>::len)) as u64
 }
 
 /// A cursor over all versions of a table. `Merge::settle` moves it to the first one.

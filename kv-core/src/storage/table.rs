@@ -64,7 +64,7 @@ pub struct Properties {
 }
 
 /// The keys from `start` up to but not including `end`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct KeyRange {
     pub(super) start: Bytes,
     pub(super) end: Bytes,
@@ -96,6 +96,12 @@ impl Properties {
     #[must_use]
     pub fn overlaps(&self, first: &[u8], end: &[u8]) -> bool {
         self.first.as_ref() < end && first < self.end.as_ref()
+    }
+}
+
+impl KeyRange {
+    pub(super) fn contains(&self, key: &[u8]) -> bool {
+        self.start.as_ref() <= key && key < self.end.as_ref()
     }
 }
 

@@ -14,6 +14,9 @@
 //! | --- | --- | --- |
 //! | rules of version 4, or no session | `Command` | `Stepwise` |
 //! | current rules | `SessionCommand` | `SessionStepwise` |
+//!
+//! A command that may put a *large* value has a fifth encoding, `LargeValueCommand`. It says from which size on the
+//! replicas store a value apart from its key. Until the cluster version allows it, every value stays with its key.
 
 use alloc::vec::Vec;
 
@@ -23,7 +26,7 @@ use super::Env;
 use super::sessions::SessionRules;
 use super::state::WorkLimit;
 pub(super) use crate::format::strong::{Change, Command, Portion, Retention, WriteId};
-use crate::format::strong::{SessionCommand, SessionStepwise, Stepwise};
+use crate::format::strong::{LargeValueCommand, SessionCommand, SessionStepwise, Stepwise};
 use crate::format::{self, Record};
 use crate::model::error::ReadFault;
 use crate::model::limit::Limit;
@@ -38,6 +41,18 @@ const KEYS_AT_ONCE: Limit = Limit { usual: REVISION_KEYS_MAX as u32, lowest: 2 }
 
 /// How many bytes of records a command deletes by itself, and how many of a revision a watch gets at once.
 const BYTES_AT_ONCE: Limit = Limit { usual: REVISION_BYTES_MAX as u32, lowest: 256 };
+
+/// A value of more bytes than this is *large*. Reading it takes a second lookup, which smaller values are not worth.
+pub(super) const SMALL_VALUE_BYTES_MAX: Limit = Limit { usual: 256, lowest: 2 };
+
+/// What a leader writes into the command of a client, so that all replicas apply it alike.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct CommandLimits {
+    pub(super) portion: Portion,
+    pub(super) work_limit: WorkLimit,
+    /// The size of the largest value that stays with its key.
+    pub(super) small_bytes_max: u32,
+}
 
 /// The portion that a command deletes by itself. The same size decides whether a watch gets all changes of a revision
 /// at once, or in several parts.
@@ -106,11 +121,19 @@ pub(super) struct Decoded {
     pub(super) portion: Option<Portion>,
     pub(super) work_limit: WorkLimit,
     pub(super) session_rules: SessionRules,
+    /// The size of the largest value that stays with its key. `None` if all values do.
+    pub(super) small_bytes_max: Option<u32>,
 }
 
 impl Decoded {
     fn without_limits(command: Command, session_rules: SessionRules) -> Self {
-        Self { command, portion: None, work_limit: WorkLimit::USUAL, session_rules }
+        Self {
+            command,
+            portion: None,
+            work_limit: WorkLimit::USUAL,
+            session_rules,
+            small_bytes_max: None,
+        }
     }
 
     fn with_limits(stepwise: Stepwise, session_rules: SessionRules) -> Self {
@@ -119,6 +142,17 @@ impl Decoded {
             portion: Some(stepwise.portion),
             work_limit: WorkLimit::new(stepwise.keys_max),
             session_rules,
+            small_bytes_max: None,
+        }
+    }
+
+    fn with_large_values(command: LargeValueCommand) -> Self {
+        Self {
+            command: command.command,
+            portion: command.portion,
+            work_limit: WorkLimit::new(command.keys_max),
+            session_rules: SessionRules::Current,
+            small_bytes_max: Some(command.small_bytes_max),
         }
     }
 }
@@ -133,16 +167,38 @@ impl Change {
                 | Self::Transact { id: Some(_), .. }
         )
     }
+
+    /// Whether the change may put a value of more than `bytes` bytes.
+    fn may_put_more_than(&self, bytes: u32) -> bool {
+        let is_larger = |value: &Bytes| value.len() > bytes as usize;
+        match self {
+            Self::Write { operations, .. } => operations.iter().any(
+                |operation| matches!(&operation.action, Action::Put { value, .. } if is_larger(value)),
+            ),
+            // A put without a value keeps the key's present one, which may be of any size.
+            Self::Transact { transaction, .. } => transaction.0.iter().any(
+                |step| matches!(step, Step::Put { value, .. } if value.as_ref().is_none_or(is_larger)),
+            ),
+            _ => false,
+        }
+    }
 }
 
 impl Command {
-    /// Encodes a client's command with its limits, and with the rules for sessions that this cluster version has.
-    pub(super) fn encode_for(
-        self,
-        version: ClusterVersion,
-        portion: Portion,
-        work_limit: WorkLimit,
-    ) -> Bytes {
+    /// Encodes a client's command with its limits, as far as this cluster version allows, and with that version's rules
+    /// for sessions.
+    pub(super) fn encode_for(self, version: ClusterVersion, limits: CommandLimits) -> Bytes {
+        let CommandLimits { portion, work_limit, small_bytes_max } = limits;
+        if version >= ClusterVersion::LARGE_VALUES && self.change.may_put_more_than(small_bytes_max)
+        {
+            return format::encode_exactly(&LargeValueCommand {
+                small_bytes_max,
+                portion: self.needs_limits(work_limit).then_some(portion),
+                keys_max: work_limit.keys_max(),
+                command: self,
+            });
+        }
+
         let follows_current_rules =
             version >= ClusterVersion::CHECKED_SESSIONS && self.change.needs_session();
         if !follows_current_rules {
@@ -196,7 +252,7 @@ impl Command {
         needs_portion || work_limit != WorkLimit::USUAL
     }
 
-    /// Decodes any of the four encodings, and drops the limits.
+    /// Decodes any of the five encodings, and drops the limits.
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, ReadFault> {
         Self::decode_with_limits(bytes).map(|decoded| decoded.command)
     }
@@ -204,6 +260,9 @@ impl Command {
     pub(super) fn decode_with_limits(bytes: &[u8]) -> Result<Decoded, ReadFault> {
         let undecodable = |_| ReadFault::Undecodable("a command of a shard");
         Ok(match bytes.first() {
+            Some(&LargeValueCommand::TAG) => {
+                Decoded::with_large_values(format::decode(bytes).map_err(undecodable)?)
+            }
             Some(&SessionCommand::TAG) => {
                 let SessionCommand(command) = format::decode(bytes).map_err(undecodable)?;
                 Decoded::without_limits(command, SessionRules::Current)

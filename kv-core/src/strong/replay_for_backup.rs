@@ -20,8 +20,9 @@ use super::shard::state_location::{has_state_in_tables, stream_of};
 use super::state::{NotApplied, State};
 use super::store_key::{self, Expiring};
 use crate::format;
+use crate::format::key_record::{self, KeyRecord};
 use crate::format::keys::GROUPS;
-use crate::format::strong::{Chunk, End, Stored, StoredLease};
+use crate::format::strong::{Chunk, End, StoredLease};
 use crate::model::error::ReadFault;
 use crate::model::id::{Index, LeaseId, Replica, ShardId};
 use crate::model::message::raft::{Entry, EntryId, Payload};
@@ -103,7 +104,32 @@ impl ReplayedShard {
 /// The first fault in the parts of a shard that a backup saves, if there is any.
 fn first_damage(shard: ShardId, store: &mut Store, disk: &dyn Disk) -> Option<ReadFault> {
     let mut ranges = ReplayedShard::ranges(shard).into_iter();
-    ranges.find_map(|(start, end)| store.first_damage(&start, &end, disk)).map(ReadFault::from)
+    if let Some(fault) = ranges.find_map(|(start, end)| store.first_damage(&start, &end, disk)) {
+        return Some(fault.into());
+    }
+
+    // Only the large values of current records matter, and not those in the history.
+    let prefix = store_key::kind(shard, store_key::DATA);
+    let mut records = store.scan_prefix(&prefix, &prefix);
+    while let Ok(Some(item)) = records.next(disk) {
+        if let Err(fault) = check_large_value(item.key, item.value, store, disk) {
+            return Some(fault);
+        }
+    }
+    None
+}
+
+/// Fails if a record has a large value that cannot be read.
+fn check_large_value(
+    key: &[u8],
+    encoded: &[u8],
+    store: &Store,
+    disk: &dyn Disk,
+) -> Result<(), ReadFault> {
+    if let Some(value_key) = key_record::value_key_of(key, encoded) {
+        key_record::with_value(encoded, store.peek(&value_key, disk)?.as_deref())?;
+    }
+    Ok(())
 }
 
 /// Applies the whole log of a shard. Never returns `Damaged`, but the fault as an error.
@@ -266,7 +292,9 @@ fn rebuild_indexes(shard: ShardId, store: &mut Store, disk: &dyn Disk) {
     let prefix = store_key::kind(shard, store_key::DATA);
     let mut scan = store.scan_prefix(&prefix, &prefix).skipping_damage();
     while let Ok(Some(item)) = scan.next(disk) {
-        let Ok(stored) = Stored::decode(item.value) else {
+        let readable = check_large_value(item.key, item.value, store, disk)
+            .and_then(|()| KeyRecord::decode(item.value));
+        let Ok(stored) = readable else {
             batch.remove(item.key);
             continue;
         };
@@ -276,7 +304,7 @@ fn rebuild_indexes(shard: ShardId, store: &mut Store, disk: &dyn Disk) {
             End::At(at) => at,
             End::With(id) => lease_expiry(shard, id, store, disk).unwrap_or(LogTime(0)),
         };
-        batch.put(item.key, Stored { end: End::At(at), ..stored }.encode());
+        batch.put(item.key, KeyRecord { end: End::At(at), ..stored }.encode());
         batch.put(store_key::expiring(shard, at, Expiring::Key(&item.key[prefix.len()..])), []);
     }
     store.apply_in_memory(&batch);

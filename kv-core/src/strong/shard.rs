@@ -29,6 +29,7 @@ pub(super) mod replica;
 pub(super) mod snapshot;
 pub(super) mod state_location;
 mod ticks;
+pub(super) mod value_check;
 pub(super) mod watch_feed;
 mod watches;
 

@@ -25,6 +25,7 @@ mod failure;
 mod history;
 mod key_and_lease_expiry;
 mod known_records;
+mod large_values;
 mod leases;
 mod paused_scans;
 mod pending_effects;
@@ -41,7 +42,6 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::task::Poll;
 
-use self::history::EventPlace;
 use self::pending_effects::Draft;
 
 pub(super) use self::failure::Failure;
@@ -56,7 +56,7 @@ use super::prefetch::EntryPrefetch;
 use super::sessions::Sessions;
 use super::store_key;
 use crate::format;
-use crate::format::strong::{CheckedSession, Deletions, History, Info};
+use crate::format::strong::{CheckedSession, Deletions, EventPlace, History, Info};
 use crate::model::auth::KeyRange;
 use crate::model::error::{ReadFault, RequestError};
 use crate::model::id::{Index, Revision, ShardId};
@@ -292,7 +292,7 @@ impl State {
 
         // The entry itself says how much it may delete (`portion`), how much work it may do, and which rules hold for
         // sessions. So replicas with different settings or versions still get the same result.
-        let Decoded { command, portion, work_limit, session_rules } =
+        let Decoded { command, portion, work_limit, session_rules, small_bytes_max } =
             Command::decode_with_limits(bytes)?;
         let Command { stamp, keeps_history, change } = command;
         let info = Info { applied: index, clock: self.info.clock.max(stamp), ..self.info };
@@ -301,6 +301,7 @@ impl State {
             let mut draft = Draft::new(self.shard, info, &self.deletions, keeps_history);
             draft.portion = portion;
             draft.session_rules = session_rules;
+            draft.small_bytes_max = small_bytes_max;
             draft.ended_sessions = self.sessions.expired(info.clock);
             draft
         };

@@ -4,9 +4,10 @@
 //!
 //! | kind | rest of the key | value |
 //! | --- | --- | --- |
-//! | `DATA` | client's key | the current record, a [`Stored`] |
+//! | `DATA` | client's key | the current record, a [`KeyRecord`] |
 //! | `HISTORY` | revision, position in it | which key has changed |
 //! | `OLD` | escaped client's key, revision | the record that this revision has replaced |
+//! | `VALUES` | revision, position in it | the large value that this change wrote |
 //! | `LEASES` | lease | the lease |
 //! | `LEASED` | lease, client's key | none; this index lists the keys of each lease |
 //! | `EXPIRING` | time, client's key or lease | none; this index lists what expires, by time |
@@ -15,30 +16,24 @@
 //! | `INFO` | | the last applied entry, the revision and the clock |
 //! | `DELETIONS` | | the large deletes in progress |
 //!
-//! Numbers are big-endian, so that the keys sort by them. This file builds and parses these keys, and also converts the
-//! record under a `DATA` key into what a client sees.
+//! Numbers are big-endian, so that the keys sort by them. This file builds and parses these keys.
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use bytes::Bytes;
-
-use crate::format;
-use crate::format::keys::SHARDS;
+use crate::format::key_record::{self, KeyRecord, Value, ValueKey};
+pub(super) use crate::format::keys::SHARD_PREFIX_BYTES as PREFIX_BYTES;
 pub(super) use crate::format::keys::shard::{
-    DATA, DELETIONS, EXPIRING, HISTORY, INFO, LEASED, LEASES, OLD, REPLIES, SESSIONS,
+    DATA, DELETIONS, EXPIRING, HISTORY, INFO, LEASED, LEASES, OLD, REPLIES, SESSIONS, VALUES,
 };
-pub(super) use crate::format::strong::{End, Stored};
+use crate::format::keys::{SHARDS, kind_in_shard};
+pub(super) use crate::format::strong::End;
+use crate::format::strong::EventPlace;
 use crate::model::auth::KeyRange;
-use crate::model::error::ReadFault;
 use crate::model::id::{Index, LeaseId, Revision, ShardId};
-use crate::model::request::strong::Record;
 use crate::model::time::LogTime;
 use crate::storage::Key;
-
-/// The length of a shard's prefix: the byte `SHARDS`, and four bytes for the number of the shard.
-pub(super) const PREFIX_BYTES: usize = 5;
 
 /// The length of the shard's prefix together with the byte for the kind.
 pub(super) const KIND_BYTES: usize = PREFIX_BYTES + 1;
@@ -55,38 +50,6 @@ pub(super) enum Expiring<'a> {
     /// A client's key that has a lifetime of its own.
     Key(&'a [u8]),
     Lease(LeaseId),
-}
-
-impl Stored<'_> {
-    pub(super) fn decode(bytes: &[u8]) -> Result<Stored<'_>, ReadFault> {
-        format::decode_borrowed(bytes).map_err(|_| ReadFault::Undecodable("a record of a shard"))
-    }
-
-    pub(super) fn encode(&self) -> Bytes {
-        format::encode_exactly(self)
-    }
-
-    /// The record as a client sees it at this time of the log.
-    pub(super) fn record(&self, now: LogTime) -> Record {
-        Record { value: Bytes::copy_from_slice(self.value), ..self.record_without_value(now) }
-    }
-
-    /// Like [`Self::record`], but leaves the value empty, which saves a copy.
-    pub(super) fn record_without_value(&self, now: LogTime) -> Record {
-        let (ttl, lease) = match self.end {
-            End::Never => (None, None),
-            End::At(end) => (Some(end - now), None),
-            End::With(lease) => (None, Some(lease)),
-        };
-        Record {
-            revision: self.revision,
-            created: self.created,
-            version: self.version,
-            lease,
-            value: Bytes::new(),
-            ttl,
-        }
-    }
 }
 
 /// The prefix of all store keys of a shard.
@@ -110,7 +73,7 @@ pub(super) fn kind(shard: ShardId, kind: u8) -> [u8; KIND_BYTES] {
 }
 
 /// The ranges of store keys that a backup saves, each with its start and its exclusive end. A backup leaves out the
-/// sessions with their replies, and the history with its old values.
+/// sessions with their replies, and the history with its old values. It has each large value inside its record.
 pub(super) fn saved(shard: ShardId) -> Vec<(Vec<u8>, Vec<u8>)> {
     let range = |tag: u8| (kind(shard, tag).into(), kind(shard, tag + 1).into());
     [DELETIONS, DATA, INFO, LEASED, LEASES, EXPIRING].map(range).into()
@@ -161,6 +124,11 @@ pub(super) fn bounds(shard: ShardId, tag: u8, keys: &KeyRange) -> (Key, Key) {
 /// The store key of a change in the history. `position` numbers the changes within their revision.
 pub(super) fn history(shard: ShardId, revision: Revision, position: u32) -> Key {
     key(shard, HISTORY, &[&revision.0.to_be_bytes(), &position.to_be_bytes()])
+}
+
+/// The store key of the large value that the change at `place` wrote.
+pub(super) fn large_value(shard: ShardId, place: EventPlace) -> ValueKey {
+    key_record::value_key(&prefix(shard), place)
 }
 
 pub(super) fn lease(shard: ShardId, lease: LeaseId) -> Key {
@@ -259,6 +227,7 @@ pub fn describe_key(store_key: &[u8]) -> Option<String> {
             let (key, replaced_at) = parse_old(store_key)?;
             format!("{} before revision {}", text(&key), replaced_at.0)
         }
+        VALUES => format!("large value of revision {}", number()?),
         LEASES => format!("lease {}", number()?),
         LEASED => {
             let (lease, key) = parse_numbered(store_key)?;
@@ -273,14 +242,25 @@ pub fn describe_key(store_key: &[u8]) -> Option<String> {
     Some(format!("{what} (shard {})", u32::from_be_bytes(*shard)))
 }
 
-/// Returns the client's value under a store key. `None` if the key holds none.
+/// What the current record of a key shows of its value, for tools that show a store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ShownValue<'a> {
+    /// The record contains the value.
+    Inline(&'a [u8]),
+    /// The value is stored under a key of its own, and has this many bytes.
+    Large(u32),
+}
+
+/// Returns the client's value in an entry of the store. `None` unless the entry is the current record of a key.
 #[must_use]
-pub fn value_of(store_key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
-    let is_data = store_key.first() == Some(&SHARDS) && store_key.get(PREFIX_BYTES) == Some(&DATA);
-    if !is_data {
+pub fn value_of<'a>(store_key: &[u8], encoded: &'a [u8]) -> Option<ShownValue<'a>> {
+    if kind_in_shard(store_key) != Some(DATA) {
         return None;
     }
-    Stored::decode(value).ok().map(|stored| stored.value.to_vec())
+    Some(match KeyRecord::decode(encoded).ok()?.value {
+        Value::Inline(value) => ShownValue::Inline(value),
+        Value::Large(reference) => ShownValue::Large(reference.bytes),
+    })
 }
 
 #[cfg(test)]

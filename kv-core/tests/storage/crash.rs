@@ -5,10 +5,11 @@ use kv_core::model::id::{FileId, FileKind};
 use kv_core::primitives::rng::Rng;
 use kv_core::storage::disk::Disk;
 use kv_core::storage::disk::memory::MemoryDisk;
-use kv_core::storage::{Recovery, Store, StoreOptions};
+use kv_core::storage::{Job, Recovery, Store, StoreOptions};
 
 use super::history::{
     Change, Contents, History, SMALL, STREAM, Step, after, any_changes, any_step, contents_of,
+    is_unlogged,
 };
 use super::image::{image_of, of_kind};
 
@@ -21,6 +22,8 @@ struct Seen {
     lost_batches: u64,
     lost_unlogged: u64,
     tables: u64,
+    /// The crashes in a flush that writes value tables.
+    in_flushes_of_values: u64,
     recoveries_interrupted: u64,
 }
 
@@ -53,7 +56,7 @@ impl<'a> Allowed<'a> {
         let history = self.history;
         let found = contents_of(store, disk).unwrap_or_else(|error| panic!("{context}: {error}"));
         let (unlogged, logged): (Contents, Contents) =
-            found.into_iter().partition(|(key, _)| key.starts_with(b"u"));
+            found.into_iter().partition(|(key, _)| is_unlogged(key));
         let mut prefixes = history.contents[history.synced..].iter().chain(&self.logged).rev();
         let lost = prefixes.position(|contents| *contents == logged);
         let lost = lost.unwrap_or_else(|| panic!("{context}: not a prefix with everything synced"));
@@ -210,6 +213,10 @@ fn crash_within(
     }
     seen.crashes += 1;
     seen.in_jobs += u64::from(matches!(step, Step::Run(_)));
+    let writes_value_tables =
+        |job: &Job| matches!(job, Job::Flush(flush) if flush.has_value_tables());
+    seen.in_flushes_of_values +=
+        u64::from(history.job_run_by(step).is_some_and(writes_value_tables));
     seen.cuts += u64::from(recovery.cut.is_some());
     seen.lost_batches += lost as u64;
     seen.lost_unlogged += lost_unlogged as u64;
@@ -226,7 +233,7 @@ fn a_crash_at_any_operation_loses_nothing_acknowledged() {
         let segment_bytes = [1_000, 1, 40_000][seed as usize % 3];
         let mut history = History::new(StoreOptions { segment_bytes, ..SMALL });
         for number in 0..STEPS {
-            let step = any_step(&mut rng);
+            let step = any_step(&history, &mut rng);
             let mut done = history.clone();
             let _ = done.step(&step);
             let operations = done.disk.operations() - history.disk.operations();
@@ -247,6 +254,7 @@ fn a_crash_at_any_operation_loses_nothing_acknowledged() {
     }
     println!("{seen:?}");
     assert!(seen.crashes > 5_000 && seen.in_jobs > 1_000 && seen.cuts > 500, "{seen:?}");
+    assert!(seen.in_flushes_of_values > 200, "{seen:?}");
     assert!(seen.lost_batches > 500 && seen.lost_unlogged > 500 && seen.tables > 5_000, "{seen:?}");
 }
 
@@ -262,7 +270,7 @@ fn repeated_crashes_lose_nothing_acknowledged() {
         let mut history = History::new(SMALL);
         for life in 0..25 {
             for _ in 0..rng.between(5, 60) {
-                let _ = history.step(&any_step(&mut rng));
+                let _ = history.step(&any_step(&history, &mut rng));
             }
             let mut disk = history.disk.clone();
             disk.crash(&mut rng);

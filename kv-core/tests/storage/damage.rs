@@ -460,7 +460,7 @@ fn flushed_table(history: &mut History) -> TableMeta {
     history.store.flush();
     let (_, job) = history.store.next_job().expect("a flush is due");
     match job.run(&mut history.disk) {
-        Ok(JobResult::Flushed(Some(table))) => *table,
+        Ok(JobResult::Flushed(flushed)) => flushed.table.expect("the memtable has changes"),
         other => panic!("{other:?}"),
     }
 }

@@ -88,13 +88,13 @@ fn a_store_survives_a_full_disk_and_continues_when_there_is_room() {
         let mut rng = Rng::new(seed);
         let mut history = History::new(SMALL);
         for _ in 0..rng.between(20, 150) {
-            let _ = history.step(&any_step(&mut rng));
+            let _ = history.step(&any_step(&history, &mut rng));
         }
         let context = format!("seed {seed}");
         history.disk.limit(Some(history.disk.used() + rng.below(3_000)));
         let mut full = false;
         for _ in 0..150 {
-            match history.step(&any_step(&mut rng)) {
+            match history.step(&any_step(&history, &mut rng)) {
                 Ok(()) | Err(StoreError::Busy) => {}
                 Err(StoreError::Full) => {
                     refused += 1;
@@ -199,12 +199,12 @@ fn a_store_survives_a_lack_of_file_descriptors() {
         let mut rng = Rng::new(seed);
         let mut history = History::new(SMALL);
         for _ in 0..rng.between(1, 100) {
-            let _ = history.step(&any_step(&mut rng));
+            let _ = history.step(&any_step(&history, &mut rng));
         }
         history.disk.exhaust();
         let mut refused = false;
         for _ in 0..100 {
-            match history.step(&any_step(&mut rng)) {
+            match history.step(&any_step(&history, &mut rng)) {
                 Ok(()) => {}
                 Err(StoreError::Busy) => refused = true,
                 Err(error) => panic!("{context}: {error}"),

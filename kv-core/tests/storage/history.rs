@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use kv_core::format::keys::{SHARDS, shard};
 use kv_core::model::id::{JobId, LogPosition};
 use kv_core::primitives::rng::Rng;
 use kv_core::storage::disk::memory::MemoryDisk;
@@ -56,8 +57,8 @@ pub(crate) enum Step {
     Report(u64),
 }
 
-/// The steps of a store so far, and its expected contents. The keys of unlogged batches begin with `u`, and
-/// all others do not.
+/// The steps of a store so far, and its expected contents. Only unlogged batches have the keys for
+/// which [`is_unlogged`] holds.
 #[derive(Clone)]
 pub(crate) struct History {
     pub(crate) options: StoreOptions,
@@ -104,7 +105,7 @@ impl History {
             outcomes: Vec::new(),
         };
         let (unlogged, logged) =
-            history.read().unwrap().into_iter().partition(|(key, _)| key.starts_with(b"u"));
+            history.read().unwrap().into_iter().partition(|(key, _)| is_unlogged(key));
         history.contents[0] = logged;
         history.unlogged[marked as usize] = unlogged;
         history
@@ -179,6 +180,13 @@ impl History {
         Ok(())
     }
 
+    /// The job that a step would run, if any.
+    pub(crate) fn job_run_by(&self, step: &Step) -> Option<&Job> {
+        let Step::Run(which) = step else { return None };
+        let index = (*which as usize).checked_rem(self.due.len())?;
+        Some(&self.due[index].1)
+    }
+
     /// Writes a key. The store must accept it.
     pub(crate) fn put(&mut self, key: &str, value: impl Into<Vec<u8>>) {
         self.step(&Step::Batch(vec![Change::Put(key.into(), value.into())])).unwrap();
@@ -229,6 +237,17 @@ impl History {
         assert!(self.marked <= reopened.marked);
         *self = reopened;
     }
+}
+
+/// Whether a key belongs to unlogged batches: it begins with `u`, or is that of a large value.
+pub(crate) fn is_unlogged(key: &[u8]) -> bool {
+    matches!(key.first(), Some(&(b'u' | SHARDS)))
+}
+
+/// The key of a large value of a shard. The keys ascend with `position`.
+pub(crate) fn value_key(shard: u64, position: u64) -> Vec<u8> {
+    let prefix = [SHARDS, 0, 0, 0, shard as u8, shard::VALUES];
+    [&prefix[..], &position.to_be_bytes()].concat()
 }
 
 /// Reads all entries, forward and backward.
@@ -330,9 +349,27 @@ pub(crate) fn any_changes(rng: &mut Rng, letter: char) -> Vec<Change> {
         .collect()
 }
 
-/// A random step. Together, these steps use every part of a store.
-pub(crate) fn any_step(rng: &mut Rng) -> Step {
-    match rng.below(40) {
+/// Random changes of the large values of two shards, for the unlogged batch at this position.
+fn any_changes_of_values(rng: &mut Rng, position: u64) -> Vec<Change> {
+    let shard = rng.below(2);
+    let put = |rng: &mut Rng, position| {
+        let value = (0..rng.between(20, 400)).map(|_| rng.any() as u8).collect();
+        Change::Put(value_key(shard, position), value)
+    };
+
+    if rng.below(25) == 0 {
+        // A snapshot replaces the shard's state, and brings back an earlier key.
+        let everything = Change::RemoveRange(value_key(shard, 0), value_key(shard, u64::MAX));
+        let earlier = rng.below(position);
+        return vec![everything, put(rng, earlier)];
+    }
+    vec![put(rng, position), Change::Remove(value_key(shard, rng.below(position)))]
+}
+
+/// A random next step of a history. Together, these steps use every part of a store.
+pub(crate) fn any_step(history: &History, rng: &mut Rng) -> Step {
+    match rng.below(45) {
+        40.. => Step::Unlogged(any_changes_of_values(rng, history.unlogged.len() as u64)),
         0..14 => Step::Batch(any_changes(rng, 'k')),
         14..17 => Step::Unlogged(any_changes(rng, 'u')),
         17..22 => Step::Sync,

@@ -8,7 +8,7 @@ use kv_core::primitives::rng::Rng;
 use kv_core::storage::disk::Disk;
 use kv_core::storage::{Batch, Direction, Snapshot, Store, StoreError, StoreOptions, Waits};
 
-use super::history::{Change, Contents, History, SMALL, Step, any_step, entries};
+use super::history::{Change, Contents, History, SMALL, Step, any_step, entries, value_key};
 
 /// A snapshot with its expected contents.
 struct Held {
@@ -63,7 +63,7 @@ fn compare_with_map(seeds: u64) -> (usize, u32, u32) {
                     history.reopen();
                 }
                 7 => history.settle(),
-                _ => match history.step(&any_step(&mut rng)) {
+                _ => match history.step(&any_step(&history, &mut rng)) {
                     Ok(()) => {}
                     Err(StoreError::Busy) => refused += 1,
                     Err(error) => panic!("seed {seed}, step {number}: {error}"),
@@ -101,7 +101,10 @@ fn assert_reads_like(
     context: &str,
 ) {
     let letter = if rng.below(3) == 0 { 'u' } else { 'k' };
-    let key = format!("{letter}{:02}", rng.below(42)).into_bytes();
+    let key = match rng.below(3) {
+        0 => value_key(rng.below(2), rng.below(history.unlogged.len() as u64)),
+        _ => format!("{letter}{:02}", rng.below(42)).into_bytes(),
+    };
     let History { store, disk, .. } = history;
     let found = match snapshot {
         Some(snapshot) => store.get_at(snapshot, &key, disk),

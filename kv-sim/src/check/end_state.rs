@@ -166,6 +166,15 @@ pub(super) fn equal_shards(run: &Evidence<'_>) -> Option<Violation> {
     None
 }
 
+/// Checks that exactly one record names each large value of `strong`, and that each named value exists.
+pub(super) fn large_values_are_named(run: &Evidence<'_>) -> Option<Violation> {
+    (0..run.world.nodes()).find_map(|node| {
+        let (shard, mismatch) = run.world.value_mismatch(node)?;
+        let problem = format!("in shard {} of n{}, {mismatch}", shard.0, node + 1);
+        run.violation(Guarantee::Convergence, problem)
+    })
+}
+
 /// Like `intact_shards`, but damage that is still unrepaired is a violation at once.
 pub(super) fn repaired(run: &Evidence<'_>) -> Option<Violation> {
     let problem = intact_shards(run.world).err()?;

@@ -19,6 +19,7 @@ use kv_core::model::time::{Micros, Mono};
 use kv_core::model::version::{Dot, Object};
 use kv_core::node::{Node, NodeView};
 use kv_core::storage::disk::memory::MemoryDisk;
+use kv_core::strong::ValueMismatch;
 
 use crate::testbed::action::{Run, TimedAction};
 use crate::testbed::clock::Clocks;
@@ -302,6 +303,11 @@ impl Testbed {
     pub fn shards(&self, index: u16) -> Vec<(ShardId, Index, u64)> {
         let Some(machine) = self.machines.get(usize::from(index)) else { return Vec::new() };
         machine.node().map_or_else(Vec::new, |node| node.inspect().shards(&machine.disk))
+    }
+
+    /// The first shard of a running node whose large values disagree with its records.
+    pub(crate) fn value_mismatch(&self, index: u16) -> Option<(ShardId, ValueMismatch)> {
+        self.disk(index)?.inspect(|disk| self.node(index)?.inspect().value_mismatch(disk))
     }
 
     /// The revision and the value that a running node has applied under a key of the `strong` keyspace.

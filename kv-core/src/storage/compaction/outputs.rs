@@ -1,4 +1,4 @@
-//! Cuts the result of a flush or compaction into tables.
+//! Cuts the result of a compaction into tables.
 //!
 //! The *versions*, the values and removals of keys, arrive in order. A table ends once it is large enough, and
 //! preferably at a *boundary*, where a table of the next level begins. A later compaction then rewrites no table for
@@ -18,7 +18,7 @@ use crate::storage::range_tombstones::Ranges;
 use crate::storage::table::TableMeta;
 use crate::storage::table::writer::TableWriter;
 
-/// The tables that a flush or compaction writes.
+/// The tables that a compaction writes.
 pub(super) struct Outputs {
     form: TableForm,
     /// The number of the next table.

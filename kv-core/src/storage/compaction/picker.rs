@@ -4,27 +4,48 @@
 //! that is cheapest to merge. These are merged with the tables that they overlap in the next level. The inputs are
 //! listed as *runs*. A run is a sequence of tables that do not overlap, so that it can be read like one large table.
 //!
+//! The last level gives up no data, but its small [value tables](crate::storage::value_tables) are joined.
+//!
 //! A *removal* is the record of a deleted key or range, which hides older versions. `covered` finds the tables that
 //! such removals hide completely, and which therefore need no merge.
 
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-use super::super::manifest::{LEVELS, Manifest};
+use super::super::manifest::{LAST_LEVEL, Manifest};
 use super::super::options::StoreOptions;
 use super::super::table::TableMeta;
+use super::super::value_tables::small_neighbours;
+use super::OlderVersions;
 use crate::model::id::FileId;
 use crate::primitives::invariant;
 
 /// The next compaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in super::super) enum Pick {
-    /// Merge these runs, newest first, into `level`. `is_deepest` says that no deeper level has any of their keys, so
-    /// that removals can be dropped.
-    Merge { runs: Vec<Vec<TableMeta>>, level: usize, is_deepest: bool },
+    /// Merge these runs, newest first, into `level`. `older` says which of their keys a deeper level may have.
+    Merge { runs: Vec<Vec<TableMeta>>, level: usize, older: OlderVersions },
     /// Move a table to the next level without rewriting it, because it overlaps nothing there.
     Move { table: TableMeta, level: usize },
 }
+
+impl Pick {
+    /// The level that gets the result.
+    pub(in super::super) fn level(&self) -> usize {
+        match self {
+            Self::Merge { level, .. } | Self::Move { level, .. } => *level,
+        }
+    }
+}
+
+/// Level 0 waits for more tables while level 1 has more than this many times its bytes.
+const LEVEL_1_RATIO_MAX: u64 = 4;
+
+/// Level 0 waits for at most this many times the tables at which it is usually merged.
+const LEVEL_0_WAIT_FACTOR: u64 = 3;
+
+/// The most tables for which level 0 waits. Beyond some more, the store begins to slow down its writers.
+const LEVEL_0_WAIT_MAX: u64 = 12;
 
 /// The size ratio between a level and the one above it.
 const RATIO: u64 = 10;
@@ -44,7 +65,11 @@ pub(in super::super) fn pick(
         return pick_everything(manifest);
     }
 
-    let level = most_oversized_level(manifest, options)?;
+    let Some(level) = most_oversized_level(manifest, options) else {
+        let joined = small_neighbours(&manifest.levels[LAST_LEVEL], options)?;
+        let older = OlderVersions::Within(Vec::new());
+        return Some(Pick::Merge { runs: alloc::vec![joined], level: LAST_LEVEL, older });
+    };
     if level == 0 {
         return Some(merge_with_next_level(manifest, level_0_runs(manifest), 1));
     }
@@ -74,13 +99,25 @@ fn most_oversized_level(manifest: &Manifest, options: &StoreOptions) -> Option<u
         } else {
             (bytes(&manifest.levels[level]), level_target(level, options))
         };
-        let is_due = if level == 0 { target <= size } else { target < size };
+        let is_due = if level == 0 { is_level_0_due(manifest, options) } else { target < size };
         if is_due { Some((size - target) * 1_000 / target.max(1)) } else { None }
     };
 
     // The last level is never due, because it has no level to give data to.
-    let due_levels = (0..LEVELS - 1).filter(|level| excess_in_thousandths(*level).is_some());
+    let due_levels = (0..LAST_LEVEL).filter(|level| excess_in_thousandths(*level).is_some());
     due_levels.max_by_key(|level| (excess_in_thousandths(*level), Reverse(*level)))
+}
+
+/// Whether level 0 has enough tables for a merge.
+///
+/// That merge rewrites all of level 1. If the tables are small, as when their large values went elsewhere, level 0
+/// waits for some more, so that level 1 is rewritten less often.
+fn is_level_0_due(manifest: &Manifest, options: &StoreOptions) -> bool {
+    let tables = manifest.levels[0].len() as u64;
+    let tables_max = (LEVEL_0_WAIT_FACTOR * options.level_0_tables).min(LEVEL_0_WAIT_MAX);
+    let is_small = LEVEL_1_RATIO_MAX * bytes(&manifest.levels[0]) < bytes(&manifest.levels[1]);
+    let waits = is_small && tables < tables_max;
+    options.level_0_tables <= tables && !waits
 }
 
 /// The tables of level 0 may overlap, so each of them is a run of its own.
@@ -98,7 +135,7 @@ fn pick_everything(manifest: &Manifest) -> Option<Pick> {
 
     let mut runs = level_0_runs(manifest);
     runs.extend(manifest.levels[1..].iter().filter(|level| !level.is_empty()).cloned());
-    Some(Pick::Merge { runs, level: deepest, is_deepest: true })
+    Some(Pick::Merge { runs, level: deepest, older: OlderVersions::Within(Vec::new()) })
 }
 
 /// The table that overlaps the fewest bytes of the next level, relative to its own size.
@@ -128,12 +165,13 @@ fn merge_with_next_level(manifest: &Manifest, mut runs: Vec<Vec<TableMeta>>, lev
     let first = next.first().map_or(&first, |table| (&first).min(&table.properties.first));
     let end = next.last().map_or(&end, |table| (&end).max(&table.properties.end));
     let deeper = manifest.levels.get(level + 1..).unwrap_or_default();
-    let is_deepest = !deeper.iter().flatten().any(|table| table.properties.overlaps(first, end));
+    let below = deeper.iter().flatten().filter(|table| table.properties.overlaps(first, end));
+    let older = OlderVersions::in_tables(below);
 
     if !next.is_empty() {
         runs.push(next);
     }
-    Pick::Merge { runs, level, is_deepest }
+    Pick::Merge { runs, level, older }
 }
 
 /// The tables of `level` whose ranges of keys overlap that of `table`.
@@ -180,7 +218,8 @@ mod tests {
 
     fn files(pick: Option<Pick>) -> (Vec<Vec<u64>>, usize, bool) {
         match pick {
-            Some(Pick::Merge { runs, level, is_deepest }) => {
+            Some(Pick::Merge { runs, level, older }) => {
+                let is_deepest = older == OlderVersions::Within(Vec::new());
                 let run =
                     |run: &Vec<TableMeta>| run.iter().map(|table| table.file.number()).collect();
                 (runs.iter().map(run).collect(), level, is_deepest)
@@ -241,6 +280,19 @@ mod tests {
         manifest.levels[1][0].bytes = 210;
         let moved = Pick::Move { table: manifest.levels[1][0].clone(), level: 2 };
         assert_eq!(pick(&manifest, &options(), false), Some(moved));
+    }
+
+    #[test]
+    fn small_tables_in_level_0_wait_for_more_of_their_kind() {
+        let is_due = |tables: u64, bytes: u64| {
+            let mut manifest = Manifest::empty();
+            manifest.levels[0] =
+                (1..=tables).map(|number| table(number, "a", "z", bytes)).collect();
+            manifest.levels[1] = alloc::vec![table(99, "a", "z", 100)];
+            pick(&manifest, &options(), false).is_some()
+        };
+        assert!(is_due(4, 7) && !is_due(4, 6), "a quarter of level 1 is enough");
+        assert!(is_due(12, 1) && !is_due(11, 1), "twelve tables are enough");
     }
 
     #[test]

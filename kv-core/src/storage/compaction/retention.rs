@@ -5,16 +5,64 @@
 
 use alloc::vec::Vec;
 
+use serde::Serialize;
+
 use super::super::memtable::Version;
 use super::super::range_tombstones::Ranges;
 use crate::storage::ANY_SERIAL;
+use crate::storage::table::{KeyRange, TableMeta};
+
+/// Where older versions may exist outside the *inputs*, the tables or memtables that are being rewritten.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(in super::super) enum OlderVersions {
+    Anywhere,
+    /// Only in these ranges, which are sorted and do not overlap.
+    Within(Vec<KeyRange>),
+}
+
+impl OlderVersions {
+    /// The keys that these tables span.
+    pub(in super::super) fn in_tables<'a>(tables: impl IntoIterator<Item = &'a TableMeta>) -> Self {
+        let mut spans: Vec<_> = tables.into_iter().map(|table| &table.properties).collect();
+        spans.sort_by(|one, other| one.first.cmp(&other.first));
+
+        let mut ranges: Vec<KeyRange> = Vec::new();
+        for span in spans {
+            match ranges.last_mut() {
+                Some(last) if span.first <= last.end => {
+                    last.end = span.end.clone().max(last.end.clone());
+                }
+                _ => ranges.push(KeyRange { start: span.first.clone(), end: span.end.clone() }),
+            }
+        }
+        Self::Within(ranges)
+    }
+
+    /// Whether any key from `start` up to but not including `end` may have an older version.
+    pub(super) fn may_be_in(&self, start: &[u8], end: &[u8]) -> bool {
+        let Self::Within(ranges) = self else { return true };
+        first_ending_after(ranges, start).is_some_and(|range| range.start.as_ref() < end)
+    }
+
+    fn may_have(&self, key: &[u8]) -> bool {
+        let Self::Within(ranges) = self else { return true };
+        first_ending_after(ranges, key).is_some_and(|range| range.contains(key))
+    }
+
+    fn are_none(&self) -> bool {
+        matches!(self, Self::Within(ranges) if ranges.is_empty())
+    }
+}
+
+fn first_ending_after<'a>(ranges: &'a [KeyRange], key: &[u8]) -> Option<&'a KeyRange> {
+    ranges.get(ranges.partition_point(|range| range.end.as_ref() <= key))
+}
 
 /// Examines versions in order, and keeps those that the latest state or a snapshot shows.
 pub(super) struct Retain {
     snapshots: Vec<u64>,
     ranges: Ranges,
-    /// Whether no older versions of these keys exist outside the *inputs*, the tables or memtables being rewritten.
-    is_deepest: bool,
+    older: OlderVersions,
     /// The key of the previous version.
     key: Vec<u8>,
     /// The stripe of the previous version. [`Self::keep`] explains stripes.
@@ -23,8 +71,8 @@ pub(super) struct Retain {
 
 impl Retain {
     /// `snapshots` must be ascending. `ranges` are the removed ranges of all inputs.
-    pub(super) fn new(snapshots: Vec<u64>, ranges: Ranges, is_deepest: bool) -> Self {
-        Self { snapshots, ranges, is_deepest, key: Vec::new(), stripe: None }
+    pub(super) fn new(snapshots: Vec<u64>, ranges: Ranges, older: OlderVersions) -> Self {
+        Self { snapshots, ranges, older, key: Vec::new(), stripe: None }
     }
 
     /// Returns the version in the form in which it must be kept, or `None` if it can be dropped.
@@ -51,10 +99,14 @@ impl Retain {
             return None;
         }
 
-        if self.is_deepest && stripe == 0 {
-            // All readers see this version or a newer one, and no older one exists. A removal is therefore
-            // no longer needed, and the serial number of a value no longer matters.
-            return version.value.is_some().then_some(Version { serial: 0, ..version });
+        let is_seen_by_all = stripe == 0;
+        if is_seen_by_all && version.value.is_none() && !self.older.may_have(version.key) {
+            // The removal has nothing left to hide.
+            return None;
+        }
+        if is_seen_by_all && self.older.are_none() {
+            // No older version or removed range remains, so the serial number no longer matters.
+            return Some(Version { serial: 0, ..version });
         }
         Some(version)
     }
@@ -69,7 +121,9 @@ mod tests {
         is_deepest: bool,
         versions: &[(&str, u64, Option<&str>)],
     ) -> Vec<(u64, bool)> {
-        let mut retain = Retain::new(snapshots.to_vec(), Ranges::default(), is_deepest);
+        let older =
+            if is_deepest { OlderVersions::Within(Vec::new()) } else { OlderVersions::Anywhere };
+        let mut retain = Retain::new(snapshots.to_vec(), Ranges::default(), older);
         versions
             .iter()
             .filter_map(|(key, serial, value)| {
@@ -88,6 +142,17 @@ mod tests {
         assert_eq!(kept(&[8], false, &versions), [(9, true), (7, true)]);
         assert_eq!(kept(&[3, 4, 5], false, &versions), [(9, true), (4, false), (2, true)]);
         assert_eq!(kept(&[20], false, &versions), [(9, true)]);
+    }
+
+    #[test]
+    fn a_removal_stays_only_above_a_table_that_spans_its_key() {
+        let below = KeyRange { start: "b".into(), end: "d".into() };
+        let older = OlderVersions::Within([below].into());
+        let mut retain = Retain::new(Vec::new(), Ranges::default(), older);
+
+        let mut is_kept =
+            |key: &[u8]| retain.keep(Version { key, serial: 5, value: None }).is_some();
+        assert_eq!([b"a", b"b", b"c", b"d"].map(|key| is_kept(key)), [false, true, true, false]);
     }
 
     #[test]

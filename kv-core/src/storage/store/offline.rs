@@ -23,7 +23,7 @@ use crate::storage::log_recovery::{Chain, SegmentFile};
 use crate::storage::log_writer::Log;
 use crate::storage::manifest::{self, AddedTable, Edit, Flushed, LogStart, Manifest};
 use crate::storage::{
-    Batch, Damage, Direction, OpenError, StoreOptions, Unreadable, compaction, log_recovery,
+    Batch, Damage, Direction, Flush, OpenError, StoreOptions, Unreadable, log_recovery,
 };
 
 impl Store {
@@ -195,9 +195,16 @@ impl Store {
         self.apply_in_memory(batch);
         let mut manifest = self.tables.manifest.clone();
         let file = FileId::table(manifest.next_table);
-        let snapshots = [];
-        // The changes become a table of level 0.
-        let table = compaction::flush(&self.active, file, self.options.form(0), &snapshots, disk)?;
+        // All changes go into one table of level 0.
+        let flush = Flush {
+            memtable: Arc::clone(&self.active),
+            table: file,
+            form: self.options.form(0),
+            value_tables: Vec::new(),
+            value_form: self.options.form(0),
+            snapshots: Vec::new(),
+        };
+        let table = flush.run(disk)?.table;
 
         // The log now begins in a segment that does not exist yet.
         let seq = self.log.last_seq;

@@ -18,6 +18,7 @@
 
 mod due_jobs;
 mod job_results;
+mod last_level;
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -81,7 +82,9 @@ enum Search {
 /// What the store must remember of a running job in order to apply its result.
 #[derive(Clone, Debug)]
 enum Running {
-    Flush,
+    Flush {
+        has_value_tables: bool,
+    },
     Compact(Compaction),
     Sweep(Sweep),
     /// The new manifest includes the first `edits` entries of `Work::pending`. The `garbage` is the files that can be
@@ -227,6 +230,12 @@ impl Work {
         }
     }
 
+    /// Takes the file for one new table.
+    fn new_table_file(&mut self) -> FileId {
+        self.next_table += 1;
+        FileId::table(self.next_table - 1)
+    }
+
     pub(super) fn compact_everything(&mut self) {
         self.search = Search::Everything;
     }
@@ -257,8 +266,11 @@ impl Work {
 
     pub(super) fn check_invariants(&self, store: &Store) {
         let memtables = |state| store.frozen.iter().filter(|frozen| frozen.state == state).count();
-        let flushes =
-            self.running.values().filter(|running| matches!(running, Running::Flush)).count();
+        let flushes = self
+            .running
+            .values()
+            .filter(|running| matches!(running, Running::Flush { .. }))
+            .count();
         invariant!(flushes <= 1, "one flush runs at a time");
         invariant!(
             memtables(FlushState::Running) == flushes,

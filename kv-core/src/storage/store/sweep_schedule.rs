@@ -21,14 +21,18 @@ use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::ANY_SERIAL;
 use crate::storage::disk::Disk;
 
-/// An ordinary pass leaves a table alone unless more than this percentage of it is dead.
-const DEAD_PERCENT: u64 = 10;
+/// An ordinary pass leaves a table alone unless more than this percentage of it is dead. So it writes at most one and a
+/// half bytes for each byte that it frees.
+const DEAD_PERCENT: u64 = 40;
+
+/// Like [`DEAD_PERCENT`], on a full disk, where space matters more than writes.
+const DEAD_PERCENT_IF_FULL: u64 = 10;
 
 /// A thorough pass rewrites every table that has any dead data.
 const THOROUGH_DEAD_PERCENT: u64 = 0;
 
-/// A pass reads all tables, so it waits until one in this many of their bytes is dead.
-const TABLE_BYTES_PER_DEAD_BYTE: u64 = 16;
+/// A pass looks into all tables, so it waits until one in this many of their bytes is dead.
+const TABLE_BYTES_PER_DEAD_BYTE: u64 = 8;
 
 /// How many tables beyond its limit level 0 may get from the flushes that free a full disk.
 pub(super) const LEVEL_0_EXTRA: usize = 4;
@@ -143,9 +147,15 @@ impl Store {
         // A snapshot keeps dead data alive, so a pass waits for its release, unless the disk is full.
         let may_begin = !self.reclaim.is_active() && (self.snapshots.is_empty() || self.is_full());
         if is_due && may_begin && reclaims_by_itself() {
-            // If level 0 has room for only a few more passes, each frees all that it can.
-            let is_thorough = is_level_0_half_full && self.is_full();
-            self.begin_pass(if is_thorough { THOROUGH_DEAD_PERCENT } else { DEAD_PERCENT });
+            let dead_percent = if !self.is_full() {
+                DEAD_PERCENT
+            } else if is_level_0_half_full {
+                // Level 0 has room for only a few more passes, so each frees all that it can.
+                THOROUGH_DEAD_PERCENT
+            } else {
+                DEAD_PERCENT_IF_FULL
+            };
+            self.begin_pass(dead_percent);
         }
     }
 
@@ -257,6 +267,7 @@ impl Store {
                 // A suspect is a range of keys that may have lost changes to a damaged table, and is not repaired yet.
                 keeps_removals: !manifest.suspects.is_empty(),
                 dead_percent: pass.dead_percent,
+                may_estimate: pass.dead_percent == DEAD_PERCENT,
                 output,
                 form: self.options.form(level as u64),
             });

@@ -181,6 +181,12 @@ impl Index {
         Some(Span { offset, length: end - offset })
     }
 
+    /// The position of the block that contains the byte at this offset of the file.
+    pub(super) fn span_at(&self, offset: u64) -> Option<Span> {
+        let next_block = self.offsets.partition_point(|start| *start <= offset);
+        self.span(next_block.checked_sub(1)?)
+    }
+
     /// Where the first block that may contain the key begins, or where the blocks end.
     pub(in super::super) fn offset_of(&self, key: &[u8]) -> u64 {
         self.offsets.get(self.seek(key)).copied().unwrap_or(0)

@@ -12,8 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use super::super::bloom_filter::Filter;
 use super::super::cache::Cache;
+use super::super::memtable::Version;
 use super::super::range_tombstones::Ranges;
-use super::block::{Block, Search};
+use super::block::{Block, Search, Walk};
 use super::index::{Index, Span};
 use super::section::{self, checksum};
 use super::{FOOTER, FORMAT, MAGIC, Properties, PropertiesSection, TableMeta};
@@ -212,6 +213,22 @@ impl Table {
             }
         }
         Ok(Found::FalsePositive)
+    }
+
+    /// Visits the versions of the block that contains the byte at this offset of the file, if there is such a block.
+    pub(in super::super) fn visit_block_at(
+        &self,
+        offset: u64,
+        disk: &dyn Disk,
+        mut visit: impl FnMut(Version<'_>) -> Result<(), Unreadable>,
+    ) -> Result<(), Unreadable> {
+        let Some(span) = self.index()?.span_at(offset) else { return Ok(()) };
+
+        let mut walk = Walk::new(self.block(span, None, disk)?);
+        while walk.step() {
+            visit(Version { key: walk.key(), serial: walk.serial(), value: walk.value() })?;
+        }
+        Ok(())
     }
 
     /// Verifies every block, and returns their number.

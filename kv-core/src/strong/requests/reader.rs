@@ -18,7 +18,7 @@ use crate::model::error::{ReadFault, RequestError};
 use crate::model::event::EventKind;
 use crate::model::id::Revision;
 use crate::model::limit::Limit;
-use crate::model::request::strong::{KeyChange, LeaseAction, Range, StrongReply, StrongRequest};
+use crate::model::request::strong::{LeaseAction, Range, StrongReply, StrongRequest};
 use crate::model::time::Mono;
 use crate::storage::{PASSED_MAX, Waits};
 use crate::strong::Env;
@@ -129,7 +129,7 @@ impl<'a> Reader<'a> {
                     self.view.changes_of(keys, revision, from, previous, self.bounds)?;
                 if previous {
                     // All these changes belong to one revision, so `add_previous` drops none of them.
-                    self.add_previous(&mut changes)?;
+                    self.view.add_previous(&mut changes, self.bounds.bytes)?;
                 }
                 StrongReply::ChangesOf { changes, next }
             }
@@ -187,34 +187,13 @@ impl<'a> Reader<'a> {
             },
         };
 
-        let cut_at = if with_previous { self.add_previous(&mut changes)? } else { None };
+        let cut_at = if with_previous {
+            self.view.add_previous(&mut changes, self.bounds.bytes)?
+        } else {
+            None
+        };
         // This replica may not have reached `after` yet. The client must never be told to continue from before it.
         let upto = cut_at.unwrap_or(upto).max(after);
         Ok(StrongReply::Changes { changes, upto })
-    }
-
-    /// Adds to each change the record that it has replaced.
-    ///
-    /// Once these records fill an answer, this completes the current revision and drops the later changes. It then
-    /// returns the last revision that is left. `None` means that no change was dropped.
-    fn add_previous(&mut self, changes: &mut Vec<KeyChange>) -> Result<Option<Revision>, Failure> {
-        self.view.expect_previous(changes)?;
-
-        let mut bytes = 0;
-        for number in 0..changes.len() {
-            if bytes >= self.bounds.bytes {
-                let last = changes[..number].last().map(|change| change.revision);
-                let begins_revision = last < Some(changes[number].revision);
-                if begins_revision {
-                    changes.truncate(number);
-                    return Ok(last);
-                }
-            }
-
-            let change = &mut changes[number];
-            change.previous = self.view.previous(change)?;
-            bytes += change.previous.as_ref().map_or(0, |record| record.value.len() as u64);
-        }
-        Ok(None)
     }
 }

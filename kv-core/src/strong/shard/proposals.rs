@@ -20,7 +20,9 @@ use crate::model::request::strong::Condition;
 use crate::model::settings::Settings;
 use crate::primitives::invariant;
 use crate::strong::Env;
-use crate::strong::command::{Change, Command, first_portion};
+use crate::strong::command::{
+    Change, Command, CommandLimits, SMALL_VALUE_BYTES_MAX, first_portion,
+};
 use crate::strong::full_disk::is_out_of_space;
 use crate::strong::state::WorkLimit;
 
@@ -89,12 +91,13 @@ impl Shards {
 
                 // The command carries the leader's limits, so all replicas apply it alike, whatever their settings.
                 // `first_portion` is how much of a large delete the command does by itself.
-                let work_limit = work_limit_for(&change, env.settings);
-                let command = Command { stamp, keeps_history, change }.encode_for(
-                    env.layout.version,
-                    first_portion(env),
-                    work_limit,
-                );
+                let limits = CommandLimits {
+                    portion: first_portion(env),
+                    work_limit: work_limit_for(&change, env.settings),
+                    small_bytes_max: env.settings.limit(SMALL_VALUE_BYTES_MAX) as u32,
+                };
+                let command =
+                    Command { stamp, keeps_history, change }.encode_for(env.layout.version, limits);
                 proposals.push(Proposal { shard: *shard, correlation, command });
             }
         }

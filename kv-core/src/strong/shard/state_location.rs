@@ -10,6 +10,7 @@
 use alloc::vec::Vec;
 
 use crate::format;
+use crate::format::key_record::{KeyRecord, Value};
 use crate::format::keys::STREAMS;
 use crate::format::strong::Stream;
 use crate::model::id::{Revision, ShardId};
@@ -82,8 +83,16 @@ pub fn peek(
     disk: &dyn Disk,
 ) -> Option<(Revision, Vec<u8>)> {
     let Ok(Some(bytes)) = store.peek(&store_key::data(shard, key), disk) else { return None };
-    let stored = store_key::Stored::decode(&bytes).ok()?;
-    Some((stored.revision, stored.value.to_vec()))
+    let record = KeyRecord::decode(&bytes).ok()?;
+
+    let value = match record.value {
+        Value::Inline(value) => value.to_vec(),
+        Value::Large(reference) => {
+            let stored = store.peek(&store_key::large_value(shard, reference.place), disk).ok()?;
+            reference.value_in(stored.as_deref()).ok()?.to_vec()
+        }
+    };
+    Some((record.revision, value))
 }
 
 /// A digest of a shard's state. It is equal on all replicas that have applied the same entries. It

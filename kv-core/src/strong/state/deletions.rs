@@ -14,12 +14,13 @@
 
 use bytes::Bytes;
 
+use crate::format::key_record::KeyRecord;
 use crate::format::strong::{Deletion, Deletions, Portion};
 use crate::model::auth::KeyRange;
 use crate::model::error::ReadFault;
 use crate::model::id::{LeaseId, Revision};
 use crate::model::request::strong::StrongReply;
-use crate::strong::store_key::{End, Stored};
+use crate::strong::store_key::End;
 
 /// How many deletions may be open before transactions must wait. A transaction of etcd has at most this many
 /// operations, and each may open one.
@@ -48,7 +49,7 @@ impl Deletions {
     ///
     /// For example, a deletion at revision 7 hides a record of revision 5 from reads at 7 or later. A read at 6 still
     /// sees that record, and a record that is written at 8 is never hidden.
-    pub(crate) fn hiding(&self, key: &[u8], record: &Stored<'_>, at: Revision) -> Option<usize> {
+    pub(crate) fn hiding(&self, key: &[u8], record: &KeyRecord<'_>, at: Revision) -> Option<usize> {
         self.open.iter().position(|deletion| {
             record.revision < deletion.revision
                 && deletion.revision <= at
@@ -68,7 +69,7 @@ impl Deletions {
         if self.open.is_empty() {
             return Ok(false);
         }
-        Ok(self.hiding(key, &Stored::decode(encoded)?, at).is_some())
+        Ok(self.hiding(key, &KeyRecord::decode(encoded)?, at).is_some())
     }
 
     /// Whether an open deletion may still add events for some of these keys to a revision.

@@ -15,12 +15,13 @@ mod changes;
 pub(in crate::strong) use self::changes::Bounds;
 use super::View;
 use super::pending_effects::Draft;
-use crate::format;
-use crate::format::strong::{Event, History};
+use crate::format::strong::{Event, EventPlace, EventWithOldValue, History};
+use crate::format::{self, Record as _};
 use crate::model::error::{Conflict, ReadFault};
 use crate::model::id::{Revision, ShardId};
 use crate::model::request::RECORD_BYTES;
 use crate::model::time::{LogTime, Micros};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::{Item, Scan, Store};
 use crate::strong::command::Retention;
 use crate::strong::store_key;
@@ -32,14 +33,6 @@ use crate::strong::store_key;
 const SLACK_DIVISOR: u64 = 8;
 
 const UNDECODABLE: ReadFault = ReadFault::Undecodable("the history of a shard");
-
-/// Where an event is in the history.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct EventPlace {
-    pub(super) revision: Revision,
-    /// The number of the event within its revision, counted from 0.
-    pub(super) position: u32,
-}
 
 impl History {
     /// Accounts for an event that is being stored.
@@ -88,13 +81,30 @@ impl History {
     }
 }
 
-impl Event {
-    /// Decodes an event from the store, and returns it with its revision.
-    fn of(item: &Item<'_>) -> Result<(Revision, Self), ReadFault> {
-        let (revision, _) = store_key::parse_numbered(item.key).ok_or(UNDECODABLE)?;
-        Ok((Revision(revision), format::decode(item.value).map_err(|_| UNDECODABLE)?))
-    }
+/// An event as the store has it.
+struct StoredEvent {
+    revision: Revision,
+    event: Event,
+    /// Where the value of the replaced record is, if that is large and is kept.
+    old_value: Option<EventPlace>,
+}
 
+impl StoredEvent {
+    fn of(item: &Item<'_>) -> Result<Self, ReadFault> {
+        let (number, _) = store_key::parse_numbered(item.key).ok_or(UNDECODABLE)?;
+        let revision = Revision(number);
+
+        if item.value.first() == Some(&EventWithOldValue::TAG) {
+            let EventWithOldValue { event, old_value } =
+                format::decode(item.value).map_err(|_| UNDECODABLE)?;
+            return Ok(Self { revision, event, old_value: Some(old_value) });
+        }
+        let event = format::decode(item.value).map_err(|_| UNDECODABLE)?;
+        Ok(Self { revision, event, old_value: None })
+    }
+}
+
+impl Event {
     /// The approximate size in the store. An old value is stored under a second copy of the key.
     fn bytes(&self) -> u64 {
         let has_old_value = self.old_bytes > 0;
@@ -134,7 +144,7 @@ impl Draft {
         // The history is empty afterwards, unless the loop finds an event that stays.
         history.first = None;
         while let Some(item) = scan.next(view.disk)? {
-            let (revision, event) = Event::of(&item)?;
+            let StoredEvent { revision, event, old_value } = StoredEvent::of(&item)?;
             if removed == events_max || !should_drop(history, revision, event.at) {
                 history.first = Some((revision, event.at));
                 self.first_event = EventPlace { revision, position: position_of(&item) };
@@ -144,6 +154,11 @@ impl Draft {
             self.batch.remove(item.key);
             if event.old_bytes > 0 {
                 self.batch.remove(store_key::old(self.shard, &event.key, revision));
+            }
+            if let Some(place) = old_value
+                && !is_injected(Bug::OldValueKept)
+            {
+                self.batch.remove(store_key::large_value(self.shard, place));
             }
             // A revision that lacks even one event can no longer be watched. Its other events now count as compacted.
             history.oldest = history.oldest.max(revision.next());

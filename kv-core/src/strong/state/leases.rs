@@ -301,10 +301,15 @@ impl View<'_> {
         self.deletions.open.iter().any(|deletion| deletion.keys.contains(key))
     }
 
-    /// Whether a key from the index of a lease is hidden. Every key in that index has a record, so if `get` finds none,
-    /// a large delete must be hiding it.
+    /// Whether a key from the index of a lease is hidden.
     fn is_hidden(&mut self, key: &[u8]) -> Result<bool, ReadFault> {
-        Ok(self.may_be_hidden(key) && self.get(key)?.is_none())
+        if !self.may_be_hidden(key) {
+            return Ok(false);
+        }
+
+        let current = self.info.revision;
+        let encoded = self.encoded_record(key, current)?.ok_or(UNDECODABLE)?;
+        self.deletions.hides(key, &encoded, current)
     }
 }
 

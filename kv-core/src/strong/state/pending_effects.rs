@@ -4,6 +4,9 @@
 //! of what expires, the leases, and the *history*. The history has an *event* for each change, and the record that the
 //! change has replaced. Changes share a revision until `end_revision` is called.
 //!
+//! A *large* value is stored by itself, and exactly one record refers to it: first the key's current record, and then
+//! the replaced one in the history. The value is removed when that record is dropped.
+//!
 //! A delete may concern more keys than one entry can handle. The entry then removes a first *portion*, and *defers* the
 //! rest as a [`Deletion`]. These records are *hidden*: reads no longer see them, but they are still stored. Later
 //! entries remove them, and add their events to the revision of the delete.
@@ -14,10 +17,14 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::history::EventPlace;
 use super::selection::{Selection, Taken};
 use super::{Failure, Info, View};
-use crate::format::strong::{CheckedSession, Deletion, Deletions, Event, Portion, StoredLease};
+use crate::format;
+use crate::format::key_record::{KeyRecord, Value, ValueReference, full_size};
+use crate::format::strong::{
+    CheckedSession, Deletion, Deletions, Event, EventPlace, EventWithOldValue, LargeValue, Portion,
+    StoredLease,
+};
 use crate::model::id::{Index, LeaseId, ShardId};
 use crate::model::request::strong::KeyChange;
 use crate::model::time::LogTime;
@@ -25,10 +32,10 @@ use crate::model::timers::earliest;
 use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::{Batch, Key};
 use crate::strong::sessions::SessionRules;
-use crate::strong::store_key::{self, End, Expiring, Stored};
+use crate::strong::store_key::{self, End, Expiring};
 
-/// Roughly how many bytes the event of a change adds to a batch, not counting the key.
-const BOOKKEEPING_BYTES: usize = 96;
+/// Roughly how many bytes a change adds to a batch, not counting its key, its value and the old record.
+const BOOKKEEPING_BYTES: usize = 160;
 
 /// A record of at least this many bytes is not copied into the batch. The memtable shares its buffer instead.
 ///
@@ -52,13 +59,16 @@ pub(super) struct Draft {
     pub(super) portion: Option<Portion>,
     /// Whether the entry follows the current rules for sessions, or those of release 0.4.0.
     pub(super) session_rules: SessionRules,
+    /// The size of the largest value that stays with its key. `None` if all values do.
+    pub(super) small_bytes_max: Option<u32>,
     /// False if the disks are full. Replaced records are then not kept, so earlier revisions become unreadable.
     pub(super) keeps_history: bool,
     /// How many changes were made since [`Self::end_revision`]. This is the position of the next event in its revision.
     position: u32,
     /// The changes, as the watches get them.
     pub(super) changes: Vec<KeyChange>,
-    /// The encoded record of each changed key; `None` if it was deleted. Filled only if `is_read_again` is set.
+    /// The encoded record of each changed key; `None` if it was deleted. Filled only if `is_read_again` is set. These
+    /// records contain their values, because the store does not have the large ones yet.
     pub(super) written: BTreeMap<Bytes, Option<Bytes>>,
     /// Whether a later step of the entry may read a key that an earlier step has changed. The store does not have that
     /// change yet, so `written` must keep it.
@@ -82,6 +92,27 @@ pub(super) struct Draft {
     pub(super) first_event: EventPlace,
 }
 
+/// A record that a change replaces or deletes.
+#[derive(Clone, Copy)]
+struct OldRecord<'a> {
+    encoded: &'a Bytes,
+    decoded: KeyRecord<'a>,
+}
+
+impl<'a> OldRecord<'a> {
+    fn decode(encoded: &'a Bytes) -> Result<Self, Failure> {
+        Ok(Self { encoded, decoded: KeyRecord::decode(encoded)? })
+    }
+}
+
+/// A record that was just written.
+struct NewRecord {
+    /// The size of the encoded record, with its value.
+    full_size: u64,
+    /// The encoded record or large value, which ends with the value.
+    buffer: Bytes,
+}
+
 impl Draft {
     pub(super) fn new(
         shard: ShardId,
@@ -97,6 +128,7 @@ impl Draft {
             deletions: Arc::clone(deletions),
             portion: None,
             session_rules: SessionRules::Version4,
+            small_bytes_max: None,
             keeps_history,
             position: 0,
             changes: Vec::new(),
@@ -125,60 +157,84 @@ impl Draft {
         new: Option<(Bytes, End)>,
     ) -> Result<(), Failure> {
         let revision = self.info.revision.next();
+        let place = EventPlace { revision, position: self.position };
         let data_key = store_key::data(self.shard, key);
-        let before = old.map(|encoded| Stored::decode(encoded)).transpose()?;
+        let key_bytes = data_key.len() as u64;
+
+        let old = old.map(OldRecord::decode).transpose()?;
         let new = new.map(|(value, end)| (as_applied(value), end));
-        let after = new.as_ref().map(|(value, end)| Stored {
+        let after = new.as_ref().map(|(value, end)| KeyRecord {
             revision,
-            created: before.as_ref().map_or(revision, |before| before.created),
-            version: before.as_ref().map_or(1, |before| before.version + 1),
+            created: old.map_or(revision, |old| old.decoded.created),
+            version: old.map_or(1, |old| old.decoded.version + 1),
             end: *end,
-            value,
+            value: Value::Inline(value),
         });
-        let encoded = after.as_ref().map(Stored::encode);
 
         // The key occurs up to three times: with the new record, with the old one, and in the event.
-        let copied_bytes = bytes_in_batch(old) + bytes_in_batch(encoded.as_ref());
+        let copied_bytes = bytes_in_batch(old.map(|old| old.encoded))
+            + bytes_in_batch(new.as_ref().map(|(value, _)| value));
         self.batch.reserve(copied_bytes + 3 * data_key.len() + BOOKKEEPING_BYTES);
 
+        // Write the record and its event.
+        let written = match after {
+            Some(after) => Some(self.put_record(data_key, after, place)),
+            None => {
+                self.batch.remove(&data_key);
+                None
+            }
+        };
+        let is_delete = new.is_none();
+        self.add_event(key, old, is_delete, place, self.info.clock);
+        self.position += 1;
+
         // Move the key in the expiry index, or between leases.
-        let size_of = |record: &Bytes| (data_key.len() + record.len()) as u64;
-        let size_before = old.map_or(0, size_of);
-        let size_after = encoded.as_ref().map_or(0, size_of);
-        if let Some(before) = before {
-            self.remove_from_indexes(view, key, before.end, size_before)?;
+        let size_before = old.map_or(0, |old| key_bytes + full_size(old.encoded));
+        let size_after = written.as_ref().map_or(0, |written| key_bytes + written.full_size);
+        if let Some(old) = old {
+            self.remove_from_indexes(view, key, old.decoded.end, size_before)?;
         }
-        match after.as_ref().map(|after| after.end) {
+        match after.map(|after| after.end) {
             Some(End::At(at)) => self.add_expiry(at, Expiring::Key(key)),
             Some(End::With(lease)) => self.attach(view, lease, key, size_after)?,
             Some(End::Never) | None => {}
         }
-
-        // Write the record and its event.
-        match &encoded {
-            Some(encoded) => self.put(data_key, encoded),
-            None => self.batch.remove(&data_key),
-        }
-        let place = EventPlace { revision, position: self.position };
-        let is_delete = new.is_none();
-        self.add_event(key, old, is_delete, place, self.info.clock);
-        self.position += 1;
         self.freed += size_before.saturating_sub(size_after);
 
-        // Keep the change for the watches, and for later steps of this entry.
-        let mut record = after.map(|after| after.record_without_value(self.info.clock));
-        if let Some(record) = &mut record
-            && let Some((value, _)) = new
-            && let Some(encoded) = &encoded
-        {
-            record.value = value_for_watches(value, encoded);
-        }
-        self.changes.push(KeyChange { revision, key: key.clone(), record, previous: None });
+        // Keep the change for later steps of this entry, and for the watches.
         if self.is_read_again {
-            let earlier = self.written.insert(key.clone(), encoded);
+            let earlier = self.written.insert(key.clone(), after.as_ref().map(KeyRecord::encode));
             assert!(earlier.is_none(), "an entry changes each key at most once");
         }
+        let mut record = after.map(|after| after.for_client_without_value(self.info.clock));
+        if let Some(record) = &mut record
+            && let Some((value, _)) = new
+            && let Some(written) = &written
+        {
+            record.value = value_for_watches(value, &written.buffer);
+        }
+        self.changes.push(KeyChange { revision, key: key.clone(), record, previous: None });
         Ok(())
+    }
+
+    /// Stores the new record of a key. If its value is large, that goes under the `place` of the change.
+    fn put_record(&mut self, data_key: Key, record: KeyRecord<'_>, place: EventPlace) -> NewRecord {
+        if let Value::Inline(value) = record.value
+            && let Ok(bytes) = u32::try_from(value.len())
+            && self.small_bytes_max.is_some_and(|small_bytes_max| small_bytes_max < bytes)
+        {
+            let buffer = format::encode_exactly(&LargeValue(value));
+            self.put(Key::from_slice(&store_key::large_value(self.shard, place)), &buffer);
+
+            let value = Value::Large(ValueReference { place, bytes });
+            let encoded = KeyRecord { value, ..record }.encode();
+            self.put(data_key, &encoded);
+            return NewRecord { full_size: full_size(&encoded), buffer };
+        }
+
+        let encoded = record.encode();
+        self.put(data_key, &encoded);
+        NewRecord { full_size: encoded.len() as u64, buffer: encoded }
     }
 
     /// Hides some records, beginning with the revision that is being made, and leaves their removal to later entries.
@@ -206,7 +262,7 @@ impl Draft {
 
         for (key, old) in records {
             // A key that was written again after the deletion stays.
-            if Stored::decode(&old)?.revision < first.revision {
+            if KeyRecord::decode(&old)?.revision < first.revision {
                 let oldest_deletion = 0;
                 self.remove_hidden(view, &key, &old, oldest_deletion)?;
             }
@@ -226,7 +282,7 @@ impl Draft {
     ) -> Result<Option<Bytes>, Failure> {
         if !self.deletions.open.is_empty()
             && let Some(deletion_index) =
-                self.deletions.hiding(key, &Stored::decode(&old)?, self.info.revision)
+                self.deletions.hiding(key, &KeyRecord::decode(&old)?, self.info.revision)
         {
             self.remove_hidden(view, key, &old, deletion_index)?;
             return Ok(None);
@@ -245,9 +301,10 @@ impl Draft {
         let Deletion { revision, position, at, .. } =
             Arc::make_mut(&mut self.deletions).count_removed(deletion_index);
 
+        let old = OldRecord::decode(old)?;
         let data = store_key::data(self.shard, key);
-        let size = (data.len() + old.len()) as u64;
-        self.remove_from_indexes(view, key, Stored::decode(old)?.end, size)?;
+        let size = data.len() as u64 + full_size(old.encoded);
+        self.remove_from_indexes(view, key, old.decoded.end, size)?;
         self.batch.remove(&data);
         self.freed += size;
 
@@ -260,6 +317,8 @@ impl Draft {
             if !self.keeps_history {
                 self.info.history.oldest = revision;
             }
+        } else {
+            self.drop_record(old);
         }
         Ok(())
     }
@@ -340,25 +399,43 @@ impl Draft {
     fn add_event(
         &mut self,
         key: &Bytes,
-        old: Option<&Bytes>,
+        old: Option<OldRecord<'_>>,
         is_delete: bool,
         place: EventPlace,
         at: LogTime,
     ) {
         let EventPlace { revision, position } = place;
-        let old = if self.keeps_history { old } else { None };
-        if let Some(old) = old {
-            self.put(store_key::old(self.shard, key, revision), old);
+        let mut event = Event { key: key.clone(), is_delete, at, old_bytes: 0 };
+        let mut old_value = None;
+        match old {
+            Some(old) if self.keeps_history => {
+                self.put(store_key::old(self.shard, key, revision), old.encoded);
+                event.old_bytes = full_size(old.encoded);
+                old_value = old.decoded.large_value().map(|reference| reference.place);
+            }
+            Some(old) => self.drop_record(old),
+            None => {}
         }
-
-        let old_bytes = old.map_or(0, Bytes::len) as u64;
-        let event = Event { key: key.clone(), is_delete, at, old_bytes };
-        self.batch.put_record(store_key::history(self.shard, revision, position), &event);
         self.info.history.add(revision, &event);
+
+        let event_key = store_key::history(self.shard, revision, position);
+        match old_value {
+            Some(old_value) => {
+                self.batch.put_record(event_key, &EventWithOldValue { event, old_value });
+            }
+            None => self.batch.put_record(event_key, &event),
+        }
+    }
+
+    /// Removes the large value, if any, of a record that does not go into the history.
+    fn drop_record(&mut self, old: OldRecord<'_>) {
+        if let Some(reference) = old.decoded.large_value() {
+            self.batch.remove(store_key::large_value(self.shard, reference.place));
+        }
     }
 }
 
-/// How many bytes of a record are copied into the batch.
+/// How many bytes of a record or value are copied into the batch.
 fn bytes_in_batch(record: Option<&Bytes>) -> usize {
     match record {
         Some(record) if record.len() < SHARED_BYTES => record.len(),
@@ -366,7 +443,7 @@ fn bytes_in_batch(record: Option<&Bytes>) -> usize {
     }
 }
 
-/// The value for a watch. An encoded record ends with its value, so a large value can share that buffer.
+/// The value for a watch. `encoded` ends with the value, so a value of some kilobytes can share that buffer.
 fn value_for_watches(value: Bytes, encoded: &Bytes) -> Bytes {
     if value.len() < SHARED_BYTES { value } else { encoded.slice(encoded.len() - value.len()..) }
 }

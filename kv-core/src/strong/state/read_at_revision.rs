@@ -21,19 +21,20 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::large_values::ListingDraft;
 use super::paused_scans::PausedScans;
 use super::replaced::Replaced;
 use super::{Failure, Info, KnownRecords, WorkLimit};
+use crate::format::key_record::KeyRecord;
 use crate::format::strong::Deletions;
 use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, ReadFault};
 use crate::model::id::{Revision, ShardId};
-use crate::model::request::RECORD_BYTES;
 use crate::model::request::strong::{Listing, Range, Record};
 use crate::model::time::LogTime;
 use crate::storage::disk::Disk;
-use crate::storage::{Direction, Step, Store};
-use crate::strong::store_key::{self, KIND_BYTES, Stored};
+use crate::storage::{Direction, Key, Step, Store};
+use crate::strong::store_key::{self, KIND_BYTES};
 
 /// A record costs one further unit of the scan budget for this many bytes, which take about as long as one more key.
 const BYTES_PER_BUDGET_UNIT: usize = 1 << 10;
@@ -64,16 +65,13 @@ pub(super) type Visitor<'a> = dyn FnMut(&[u8], &[u8]) -> Result<bool, Failure> +
 impl View<'_> {
     /// The current record under a key.
     pub(in crate::strong) fn get(&mut self, key: &[u8]) -> Result<Option<Record>, ReadFault> {
-        let decode = |bytes: &[u8]| {
-            if self.deletions.hides(key, bytes, self.info.revision)? {
-                return Ok(None);
-            }
-            Ok(Some(Stored::decode(bytes)?.record(self.now)))
-        };
-        match self.store.get_with(&store_key::data(self.shard, key), self.disk, decode)? {
-            Some((record, _)) => record,
-            None => Ok(None),
+        let current = self.info.revision;
+        let Some(encoded) = self.encoded_record(key, current)? else { return Ok(None) };
+        if self.deletions.hides(key, &encoded, current)? {
+            return Ok(None);
         }
+
+        self.record_with_value(&KeyRecord::decode(&encoded)?).map(Some)
     }
 
     /// Reads the beginning of a range, until it has about `bytes_max` bytes or the `scan_budget` is spent. If more may
@@ -88,16 +86,18 @@ impl View<'_> {
         let deletions = Arc::clone(&self.deletions);
         let now = self.now;
 
-        let mut listing = Listing::default();
+        let mut listing = ListingDraft::default();
         let mut bytes = 0;
         let last_examined = self.walk(&range.keys, at, &mut scan_budget, &mut |key, encoded| {
             if !deletions.hides(key, encoded, at)? {
-                bytes += add_to_listing(&mut listing, range, key, encoded, now)?;
+                bytes += listing.add(range, key, encoded, now)?;
             }
             Ok(bytes < bytes_max && !listing.is_complete(range))
         })?;
 
         let next = if listing.is_complete(range) { None } else { last_examined };
+        let mut listing = listing.with_values(self)?;
+        listing.shrink(range);
         Ok((listing, next))
     }
 
@@ -120,12 +120,28 @@ impl View<'_> {
         &mut self,
         keys: impl Iterator<Item = &'k [u8]>,
     ) -> Result<(), ReadFault> {
-        let keys = keys.map(|key| store_key::data(self.shard, key));
+        let shard = self.shard;
+        self.expect_store_keys(keys.map(|key| store_key::data(shard, key)))
+    }
+
+    /// Like [`Self::expect_lookups`], for any keys of the store.
+    pub(super) fn expect_store_keys(
+        &mut self,
+        keys: impl Iterator<Item = Key>,
+    ) -> Result<(), ReadFault> {
         match &mut self.known {
             Some(known) => known.expect_lookups(keys, self.store, self.disk)?,
             None => self.store.expect_lookups(keys, self.disk)?,
         }
         Ok(())
+    }
+
+    /// What the store has under a key. An entry first looks among what its earlier attempts have read.
+    pub(super) fn look_up(&mut self, store_key: &[u8]) -> Result<Option<Bytes>, ReadFault> {
+        match self.known.as_ref().and_then(|known| known.get(store_key)) {
+            Some(found) => Ok(found.clone()),
+            None => Ok(self.store.get(store_key, self.disk)?.map(|(bytes, _)| bytes)),
+        }
     }
 
     /// Visits the store keys that consist of `prefix` and a key in the range `keys`, until `visit` returns false.
@@ -161,11 +177,7 @@ impl View<'_> {
         key: &[u8],
         at: Revision,
     ) -> Result<Option<Bytes>, ReadFault> {
-        let in_store = store_key::data(self.shard, key);
-        let current = match self.known.as_ref().and_then(|known| known.get(&in_store)) {
-            Some(record) => record.clone(),
-            None => self.store.get(&in_store, self.disk)?.map(|(bytes, _)| bytes),
-        };
+        let current = self.look_up(&store_key::data(self.shard, key))?;
 
         // The current record is the answer unless the past is read, and the key has changed since.
         if at >= self.info.revision {
@@ -259,28 +271,7 @@ impl View<'_> {
     }
 }
 
-/// Counts the next record of a range in a listing, and adds it if the request wants it. Returns the bytes added.
-pub(super) fn add_to_listing(
-    listing: &mut Listing,
-    range: &Range,
-    key: &[u8],
-    encoded: &[u8],
-    now: LogTime,
-) -> Result<u64, ReadFault> {
-    let stored = Stored::decode(encoded)?;
-    if !listing.wants(range, stored.revision, stored.created) {
-        return Ok(0);
-    }
-
-    let record =
-        if range.needs_values() { stored.record(now) } else { stored.record_without_value(now) };
-    let bytes = RECORD_BYTES + (key.len() + record.value.len()) as u64;
-    listing.records.push((Bytes::copy_from_slice(key), record));
-    listing.shrink(range);
-    Ok(bytes)
-}
-
 /// Whether a record was written at the revision `at` or before it.
 fn existed(encoded: &[u8], at: Revision) -> Result<bool, ReadFault> {
-    Ok(Stored::decode(encoded)?.revision <= at)
+    Ok(KeyRecord::decode(encoded)?.revision <= at)
 }

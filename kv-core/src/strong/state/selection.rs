@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{Failure, View};
+use crate::format::key_record::full_size;
 use crate::format::strong::Portion;
 use crate::model::auth::KeyRange;
 use crate::model::error::ReadFault;
@@ -52,7 +53,7 @@ impl Selection {
                 next_key = Some(key);
                 return false;
             }
-            portion.spend((key.len() + encoded.len()) as u64);
+            portion.spend(key.len() as u64 + full_size(encoded));
             records.push((key, encoded.clone()));
             true
         };

@@ -1,6 +1,7 @@
 //! Tests the state machine by itself, without Raft: what is too rare or too large for the simulator.
 
 mod deletions;
+mod large_values;
 mod sessions;
 
 use alloc::format;
@@ -21,6 +22,7 @@ use crate::model::time::Micros;
 use crate::primitives::rng::Rng;
 use crate::storage::disk::memory::MemoryDisk;
 use crate::storage::{Direction, StoreOptions};
+use crate::strong::command::CommandLimits;
 
 const SHARD: ShardId = ShardId(0);
 const FOREVER: Retention = Retention { age: Micros(u64::MAX / 2), bytes: u64::MAX };
@@ -34,6 +36,7 @@ struct Machine {
     keeps_history: bool,
     portion: Option<Portion>,
     work_limit: WorkLimit,
+    small_bytes_max: u32,
     /// How often entries have paused.
     pauses: u32,
 }
@@ -50,6 +53,7 @@ impl Machine {
             keeps_history: true,
             portion: None,
             work_limit: WorkLimit::USUAL,
+            small_bytes_max: 256,
             pauses: 0,
         }
     }
@@ -58,6 +62,14 @@ impl Machine {
         let command = Command { stamp: self.now, keeps_history: self.keeps_history, change }
             .encode_with(self.portion, self.work_limit);
         self.apply_encoded(command)
+    }
+
+    fn limits(&self) -> CommandLimits {
+        CommandLimits {
+            portion: self.portion.unwrap_or(Portion::ALL),
+            work_limit: self.work_limit,
+            small_bytes_max: self.small_bytes_max,
+        }
     }
 
     fn apply_encoded(&mut self, command: Bytes) -> Applied {
@@ -78,12 +90,16 @@ impl Machine {
             }
         };
         self.state.end_batch(&mut self.store, |_, _| {});
+        self.run_jobs();
+        applied
+    }
+
+    fn run_jobs(&mut self) {
         self.store.synced(self.store.end());
         while let Some((id, job)) = self.store.next_job() {
             let result = job.run(&mut self.disk);
             self.store.job_done(id, result, &mut self.disk);
         }
-        applied
     }
 
     fn transact(

@@ -20,18 +20,28 @@ use bytes::Bytes;
 use self::cost::Cost;
 pub(in crate::strong) use self::cost::Deferral;
 use super::deletions::OPEN_MAX;
+use super::large_values::ListingDraft;
 use super::pending_effects::Draft;
-use super::read_at_revision::add_to_listing;
 use super::selection::{Selection, Taken};
 use super::{Failure, View};
+use crate::format::key_record::{KeyRecord, Value, full_size};
 use crate::format::strong::Portion;
 use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, Invalid, RequestError};
 use crate::model::id::Revision;
 use crate::model::request::strong::{
-    Compare, Detail, Effect, Lifetime, Listing, Outcome, Range, Scope, Step, Transaction,
+    Compare, Detail, Effect, Lifetime, Listing, Operand, Outcome, Range, Scope, Step, Transaction,
 };
-use crate::strong::store_key::{End, Stored};
+use crate::strong::store_key::End;
+
+/// The result of one comparison.
+enum Verdict {
+    Holds,
+    /// `found` is the revision of the first record that fails. `None` if the range has no record.
+    Fails {
+        found: Option<Revision>,
+    },
+}
 
 /// A transaction in progress.
 struct Run<'a, 'v> {
@@ -151,41 +161,70 @@ impl Run<'_, '_> {
 
     /// Decides which branch of an `If` is taken. The comparisons see the state before the transaction.
     fn choose(&mut self, compares: &[Compare]) -> Result<Effect, Failure> {
-        let before = Some(self.view.info.revision);
-        let now = self.view.now;
-
         for (number, compare) in (0..).zip(compares) {
-            let mut is_empty = true;
-            // The revision of the first record that fails the comparison.
-            let mut failing = None;
-            self.for_each_record(&compare.keys, before, &mut |_, encoded, _| {
-                let stored = Stored::decode(encoded)?;
-                is_empty = false;
-                if failing.is_none()
-                    && !compare.holds(Some(&stored.record_without_value(now)), stored.value)
-                {
-                    failing = Some(stored.revision);
-                }
-                Ok(())
-            })?;
-
-            // A range without records is compared like one absent key.
-            let fails = failing.is_some() || (is_empty && !compare.holds(None, &[]));
-            if fails {
-                return Ok(Effect::Otherwise { compare: number, found: failing });
+            if let Verdict::Fails { found } = self.compare(compare)? {
+                return Ok(Effect::Otherwise { compare: number, found });
             }
         }
         Ok(Effect::Then)
     }
 
-    fn read(&mut self, range: &Range) -> Result<Listing, Failure> {
-        let mut listing = Listing::default();
+    /// Tests all records of a comparison's range.
+    fn compare(&mut self, compare: &Compare) -> Result<Verdict, Failure> {
+        let before = Some(self.view.info.revision);
         let now = self.view.now;
-        self.for_each_record(&range.keys, range.revision, &mut |key, encoded, cost| {
-            cost.returned_bytes += add_to_listing(&mut listing, range, key, encoded, now)?;
+        let tests_value = matches!(compare.operand, Operand::Value(_));
+
+        // Find the first record that fails. The large values before it are only noted, to be read together.
+        let mut is_empty = true;
+        let mut failing = None;
+        let mut untested_records = Vec::new();
+        let mut untested_values = Vec::new();
+        self.for_each_record(&compare.keys, before, &mut |_, encoded, _| {
+            let stored = KeyRecord::decode(encoded)?;
+            is_empty = false;
+            if failing.is_some() {
+                return Ok(());
+            }
+
+            let record = stored.for_client_without_value(now);
+            let value = match stored.value {
+                Value::Inline(value) => value,
+                Value::Large(reference) if tests_value => {
+                    untested_records.push(record);
+                    untested_values.push(reference);
+                    return Ok(());
+                }
+                Value::Large(_) => &[],
+            };
+            if !compare.holds(Some(&record), value) {
+                failing = Some(stored.revision);
+            }
             Ok(())
         })?;
-        Ok(listing.finished(range))
+
+        let mut failing_earlier = None;
+        self.view.visit_large_values(&untested_values, |index, value| {
+            let record = &untested_records[index];
+            if failing_earlier.is_none() && !compare.holds(Some(record), value) {
+                failing_earlier = Some(record.revision);
+            }
+        })?;
+
+        // A range without records is compared like one absent key.
+        let found = failing_earlier.or(failing);
+        let fails = found.is_some() || (is_empty && !compare.holds(None, &[]));
+        Ok(if fails { Verdict::Fails { found } } else { Verdict::Holds })
+    }
+
+    fn read(&mut self, range: &Range) -> Result<Listing, Failure> {
+        let mut listing = ListingDraft::default();
+        let now = self.view.now;
+        self.for_each_record(&range.keys, range.revision, &mut |key, encoded, cost| {
+            cost.returned_bytes += listing.add(range, key, encoded, now)?;
+            Ok(())
+        })?;
+        Ok(listing.with_values(self.view)?.finished(range))
     }
 
     /// Writes a key. Returns the record that it has replaced, in as much detail as `previous` asks for.
@@ -203,13 +242,13 @@ impl Run<'_, '_> {
         };
 
         // A put may keep the value or the lifetime of the old record, which must then exist.
-        let kept = || -> Result<Stored<'_>, Failure> {
+        let kept = || -> Result<KeyRecord<'_>, Failure> {
             let encoded = old.as_deref().ok_or(Conflict::NothingToKeep)?;
-            Ok(Stored::decode(encoded)?)
+            Ok(KeyRecord::decode(encoded)?)
         };
         let value = match value {
             Some(value) => value.clone(),
-            None => Bytes::copy_from_slice(kept()?.value),
+            None => self.view.record_with_value(&kept()?)?.value,
         };
         let end = match lifetime {
             Lifetime::Unlimited => End::Never,
@@ -218,9 +257,9 @@ impl Run<'_, '_> {
             Lifetime::Unchanged => kept()?.end,
         };
 
-        let mut listing = Listing::default();
+        let mut listing = ListingDraft::default();
         self.change(key, old.as_ref(), Some((value, end)), &mut listing, previous)?;
-        Ok(listing)
+        Ok(listing.with_values(self.view)?)
     }
 
     /// Deletes a range. A part of it may be deferred if only the number of the deleted keys is wanted.
@@ -240,18 +279,18 @@ impl Run<'_, '_> {
         let mut found = Vec::new();
         let mut bytes = 0;
         self.for_each_record(keys, None, &mut |key, encoded, cost| {
-            bytes += encoded.len() as u64;
+            bytes += full_size(encoded);
             found.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(encoded)));
 
             // Stop collecting as soon as deleting these records would cost too much.
             cost.check_before_replacing(bytes)
         })?;
 
-        let mut listing = Listing::default();
+        let mut listing = ListingDraft::default();
         for (key, old) in found {
             self.change(&key, Some(&old), None, &mut listing, previous)?;
         }
-        Ok(listing)
+        Ok(listing.with_values(self.view)?)
     }
 
     fn delete_taken_and_defer_rest(
@@ -288,14 +327,14 @@ impl Run<'_, '_> {
         key: &Bytes,
         old: Option<&Bytes>,
         new: Option<(Bytes, End)>,
-        listing: &mut Listing,
+        listing: &mut ListingDraft,
         detail: Detail,
     ) -> Result<(), Failure> {
         if let Some(old) = old {
             self.cost.replace(old);
-            // `add_to_listing` takes the options of a read. Here, only the `detail` is chosen.
+            // A listing takes the options of a read. Here, only the `detail` is chosen.
             let range = Range { detail, ..Range::of(KeyRange::ALL) };
-            self.cost.returned_bytes += add_to_listing(listing, &range, key, old, self.view.now)?;
+            self.cost.returned_bytes += listing.add(&range, key, old, self.view.now)?;
             self.cost.check()?;
         }
         self.draft.change(self.view, key, old, new)

@@ -12,12 +12,15 @@ use alloc::vec::Vec;
 
 use super::{Running, Search, Slots};
 use crate::model::id::{FileId, JobId};
-use crate::storage::compaction::{self, Compaction, Pick, SMALLEST_TABLE_DIVISOR, TableNumbers};
+use crate::storage::compaction::{
+    self, Compaction, Flush, OlderVersions, Pick, SMALLEST_TABLE_DIVISOR, TableNumbers,
+};
 use crate::storage::job::Job;
-use crate::storage::manifest::{AddedTable, Edit, LEVELS};
+use crate::storage::manifest::{AddedTable, Edit, LAST_LEVEL};
 use crate::storage::range_tombstones::Ranges;
 use crate::storage::store::{FlushState, Store};
 use crate::storage::table::TableMeta;
+use crate::storage::value_tables::ValueTable;
 
 /// A job that is due.
 struct DueJob {
@@ -102,16 +105,27 @@ impl Store {
             return None;
         }
 
-        let frozen = self.frozen.iter_mut().find(|frozen| frozen.state == FlushState::Waiting)?;
-        frozen.state = FlushState::Running;
-        let job = Job::Flush {
-            memtable: Arc::clone(&frozen.memtable),
-            table: FileId::table(self.work.next_table),
+        let index = self.frozen.iter().position(|frozen| frozen.state == FlushState::Waiting)?;
+        self.frozen[index].state = FlushState::Running;
+        let table = self.work.new_table_file();
+
+        let mut value_tables = Vec::new();
+        for keys in self.frozen[index].new_values.worth_a_table(&self.options) {
+            if self.is_free_in_last_level(&keys) {
+                value_tables.push(ValueTable { file: self.work.new_table_file(), keys });
+            }
+        }
+
+        let flush = Flush {
+            memtable: Arc::clone(&self.frozen[index].memtable),
+            table,
             form: self.options.form(0),
+            value_tables,
+            value_form: self.options.form(LAST_LEVEL as u64),
             snapshots: self.snapshots.clone(),
         };
-        self.work.next_table += 1;
-        Some(DueJob { job, running: Running::Flush })
+        let running = Running::Flush { has_value_tables: flush.has_value_tables() };
+        Some(DueJob { job: Job::Flush(flush), running })
     }
 
     fn removal_job(&mut self) -> Option<DueJob> {
@@ -144,25 +158,29 @@ impl Store {
                 }
                 None
             }
+            // The search stays open, and is repeated once the flush has ended.
+            Some(pick) if pick.level() == LAST_LEVEL && self.work.is_flushing_into_last_level() => {
+                None
+            }
             Some(Pick::Move { table, level }) => {
                 let remove = alloc::vec![table.file];
                 let add = alloc::vec![AddedTable { level: level as u64, table }];
                 self.queue_compaction_edit(Edit { remove, add, ..Edit::default() });
                 self.install_job()
             }
-            Some(Pick::Merge { runs, level, is_deepest }) => {
-                Some(self.merge_job(runs, level, is_deepest, merges_everything))
+            Some(Pick::Merge { runs, level, older }) => {
+                Some(self.merge_job(runs, level, older, merges_everything))
             }
         }
     }
 
-    /// Prepares the merge of `runs` into `level`. A run is a sequence of tables that do not overlap. `is_deepest` says
-    /// that no deeper level has any of their keys.
+    /// Prepares the merge of `runs` into `level`. A run is a sequence of tables that do not overlap. `older` says
+    /// which of their keys a deeper level may have.
     fn merge_job(
         &mut self,
         runs: Vec<Vec<TableMeta>>,
         level: usize,
-        is_deepest: bool,
+        older: OlderVersions,
         merges_everything: bool,
     ) -> DueJob {
         let manifest = &self.tables.manifest;
@@ -173,14 +191,14 @@ impl Store {
         // A new table may end early where a table of the next level begins. Those keys are the `boundaries`.
         let next_level = manifest.levels.get(level + 1).into_iter().flatten();
         // If everything is merged, the output is compressed like the last level.
-        let form_level = if merges_everything { LEVELS - 1 } else { level };
+        let form_level = if merges_everything { LAST_LEVEL } else { level };
 
         let compaction = Compaction {
             runs,
             level: level as u64,
             // While keys are suspect, the merge must keep removals and serial numbers. Reads need both to tell whether
             // a suspect key has changed since the loss.
-            is_deepest: is_deepest && manifest.suspects.is_empty(),
+            older: if manifest.suspects.is_empty() { older } else { OlderVersions::Anywhere },
             numbers: TableNumbers { first: self.work.next_table, count: most_tables },
             table_bytes: self.options.table_bytes,
             boundaries: next_level.map(|table| table.properties.first.clone()).collect(),

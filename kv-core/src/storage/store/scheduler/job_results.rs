@@ -12,10 +12,10 @@ use alloc::vec::Vec;
 use super::{Pending, Running, Slots};
 use crate::model::id::{FileId, JobId};
 use crate::primitives::invariant;
-use crate::storage::compaction::Compaction;
+use crate::storage::compaction::{Compaction, FlushedTables};
 use crate::storage::disk::{Disk, DiskError};
 use crate::storage::job::JobResult;
-use crate::storage::manifest::{AddedTable, Edit, Replacement, Suspect};
+use crate::storage::manifest::{AddedTable, Edit, LAST_LEVEL, Replacement, Suspect};
 use crate::storage::store::blocked_jobs::Space;
 use crate::storage::store::{FlushState, Frozen, Store};
 use crate::storage::sweep::Sweep;
@@ -47,7 +47,7 @@ impl TableTotals {
 pub enum Outcome {
     /// A memtable was written to a table.
     Flushed {
-        /// The size of the table; 0 if there was nothing to write.
+        /// The size of the table and its value tables; 0 if there was nothing to write.
         bytes: u64,
     },
     /// Tables were merged.
@@ -82,8 +82,8 @@ impl Store {
         disk: &mut dyn Disk,
     ) -> Option<Outcome> {
         match (self.work.running.remove(&id)?, result) {
-            (Running::Flush, Ok(JobResult::Flushed(table))) => {
-                Some(self.on_flushed(table.map(|table| *table)))
+            (Running::Flush { .. }, Ok(JobResult::Flushed(tables))) => {
+                Some(self.on_flushed(*tables))
             }
             (Running::Compact(compaction), Ok(JobResult::Compacted { tables, lost })) => {
                 Some(self.on_compacted(&compaction, tables, lost))
@@ -168,9 +168,15 @@ impl Store {
         Some(Outcome::Compacted { level: sweep.level, read, written, lost: Vec::new() })
     }
 
-    fn on_flushed(&mut self, table: Option<TableMeta>) -> Outcome {
-        let bytes = table.as_ref().map_or(0, |table| table.bytes);
+    fn on_flushed(&mut self, FlushedTables { table, value_tables }: FlushedTables) -> Outcome {
+        let bytes = TableTotals::of(table.iter().chain(&value_tables)).bytes;
         self.counts.table_bytes += bytes;
+
+        // One edit adds all tables, so a crash never leaves records without their values.
+        let mut add = Vec::from_iter(table.map(|table| AddedTable { level: 0, table }));
+        for table in value_tables {
+            add.push(AddedTable { level: LAST_LEVEL as u64, table });
+        }
 
         invariant!(
             self.frozen.iter().any(|frozen| frozen.state == FlushState::Running),
@@ -180,11 +186,7 @@ impl Store {
         if let Some(frozen) = self.frozen.iter_mut().find(running) {
             frozen.state = FlushState::Written;
             self.work.pending.push_back(Pending {
-                edit: Edit {
-                    add: table.into_iter().map(|table| AddedTable { level: 0, table }).collect(),
-                    flushed: Some(frozen.flushed.clone()),
-                    ..Edit::default()
-                },
+                edit: Edit { add, flushed: Some(frozen.flushed.clone()), ..Edit::default() },
                 awaited_position: frozen.end,
                 is_compaction: false,
             });
@@ -260,7 +262,7 @@ impl Store {
     /// Resets the state of a job that could not finish for lack of resources, so that it starts again.
     fn prepare_to_repeat(&mut self, running: &Running) {
         match running {
-            Running::Flush => {
+            Running::Flush { .. } => {
                 let is_flushing = |frozen: &&mut Frozen| frozen.state == FlushState::Running;
                 if let Some(frozen) = self.frozen.iter_mut().find(is_flushing) {
                     frozen.state = FlushState::Waiting;

@@ -11,15 +11,16 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::{UNDECODABLE, events, position_of};
+use super::{StoredEvent, UNDECODABLE, events, position_of};
+use crate::format::key_record::KeyRecord;
 use crate::format::strong::{Event, Portion};
 use crate::model::auth::KeyRange;
-use crate::model::error::{Conflict, ReadFault};
+use crate::model::error::Conflict;
 use crate::model::id::Revision;
 use crate::model::request::RECORD_BYTES;
-use crate::model::request::strong::{KeyChange, Record, StrongReply};
+use crate::model::request::strong::{KeyChange, StrongReply};
 use crate::strong::state::{Failure, View};
-use crate::strong::store_key::{self, Stored};
+use crate::strong::store_key;
 
 /// The approximate limits of one answer to a watch.
 #[derive(Clone, Copy, Debug)]
@@ -109,7 +110,7 @@ impl View<'_> {
         let mut scan = events(self.shard, after.next(), 0, self.store);
         let upto = loop {
             let Some(item) = scan.next(self.disk)? else { break self.info.revision };
-            let (revision, event) = Event::of(&item)?;
+            let StoredEvent { revision, event, .. } = StoredEvent::of(&item)?;
 
             if collector.open_revision != Some(revision) {
                 // A full answer ends only here, between two revisions, and has at least one whole revision.
@@ -161,7 +162,7 @@ impl View<'_> {
         let mut next_position = None;
         let mut scan = events(self.shard, revision, first_position, self.store);
         while let Some(item) = scan.next(self.disk)? {
-            let (event_revision, event) = Event::of(&item)?;
+            let StoredEvent { revision: event_revision, event, .. } = StoredEvent::of(&item)?;
             if event_revision != revision {
                 break;
             }
@@ -201,57 +202,73 @@ impl View<'_> {
         self.expect_lookups(written.map(|(_, event)| event.key.as_ref()))?;
 
         let mut changes: Vec<KeyChange> = Vec::new();
+        let mut large_values = Vec::new();
         let mut bytes = 0;
+        let mut cut_at = None;
         for (revision, Event { key, is_delete, at, .. }) in found {
             if bytes >= bytes_max
                 && let Some(last) = changes.last()
                 && last.revision < revision
             {
-                let cut_at = last.revision;
-                return Ok((changes, Some(cut_at)));
+                cut_at = Some(last.revision);
+                break;
             }
 
-            let record = if is_delete {
-                None
-            } else {
+            let mut record = None;
+            if !is_delete {
                 let encoded = self.encoded_record(&key, revision)?.ok_or(UNDECODABLE)?;
-                Some(Stored::decode(&encoded)?.record(at))
-            };
-            let value_bytes = record.as_ref().map_or(0, |record| record.value.len());
-            bytes += RECORD_BYTES + (key.len() + value_bytes) as u64;
+                let written = KeyRecord::decode(&encoded)?;
+                bytes += written.value_bytes();
+                large_values.push(written.large_value());
+                record = Some(written.for_client(at));
+            }
+            bytes += RECORD_BYTES + key.len() as u64;
             changes.push(KeyChange { revision, key, record, previous: None });
         }
-        Ok((changes, None))
+
+        let records = changes.iter_mut().filter_map(|change| change.record.as_mut());
+        self.fill_in(records.zip(large_values))?;
+        Ok((changes, cut_at))
     }
 
-    /// Tells the store that [`Self::previous`] will be called for these changes, so that it reads their blocks side by
-    /// side.
-    pub(in crate::strong) fn expect_previous(
+    /// Adds to each change the record that it has replaced, if there was one and it is still kept.
+    ///
+    /// Once these records reach `bytes_max`, this completes the current revision and drops the later changes. It then
+    /// returns the last revision that is left. `None` means that no change was dropped.
+    pub(in crate::strong) fn add_previous(
         &mut self,
-        changes: &[KeyChange],
-    ) -> Result<(), ReadFault> {
-        let old =
-            changes.iter().map(|change| store_key::old(self.shard, &change.key, change.revision));
-        Ok(self.store.expect_lookups(old, self.disk)?)
-    }
+        changes: &mut Vec<KeyChange>,
+        bytes_max: u64,
+    ) -> Result<Option<Revision>, Failure> {
+        let shard = self.shard;
+        let old_key = |change: &KeyChange| store_key::old(shard, &change.key, change.revision);
+        self.store.expect_lookups(changes.iter().map(old_key), self.disk)?;
 
-    /// The record that a change has replaced, if there was one and it is still kept.
-    pub(in crate::strong) fn previous(
-        &mut self,
-        change: &KeyChange,
-    ) -> Result<Option<Box<Record>>, ReadFault> {
-        let has_created_key = change.record.as_ref().is_some_and(|record| record.version == 1);
-        if has_created_key {
-            return Ok(None);
+        let mut large_values = Vec::new();
+        let mut bytes = 0;
+        let mut last_revision = None;
+        let mut cut_at = None;
+        for change in changes.iter_mut() {
+            if bytes >= bytes_max && last_revision < Some(change.revision) {
+                cut_at = last_revision;
+                break;
+            }
+            last_revision = Some(change.revision);
+
+            let has_created_key = change.record.as_ref().is_some_and(|record| record.version == 1);
+            if !has_created_key && let Some(encoded) = self.look_up(&old_key(change))? {
+                let replaced = KeyRecord::decode(&encoded)?;
+                bytes += replaced.value_bytes();
+                large_values.push(replaced.large_value());
+                change.previous = Some(Box::new(replaced.for_client(self.now)));
+            }
         }
 
-        let old_key = store_key::old(self.shard, &change.key, change.revision);
-        let now = self.now;
-        let decode =
-            |bytes: &[u8]| Stored::decode(bytes).map(|stored| Box::new(stored.record(now)));
-        match self.store.get_with(&old_key, self.disk, decode)? {
-            Some((record, _)) => Ok(Some(record?)),
-            None => Ok(None),
+        if let Some(last_kept) = cut_at {
+            changes.retain(|change| change.revision <= last_kept);
         }
+        let records = changes.iter_mut().filter_map(|change| change.previous.as_deref_mut());
+        self.fill_in(records.zip(large_values))?;
+        Ok(cut_at)
     }
 }

@@ -30,7 +30,7 @@ impl Machine {
         change: Change,
     ) -> Result<StrongReply, RequestError> {
         let command = Command { stamp: self.now, keeps_history: self.keeps_history, change };
-        let encoded = command.encode_for(version, Portion::ALL, self.work_limit);
+        let encoded = command.encode_for(version, self.limits());
         self.apply_encoded(encoded).answer.unwrap()
     }
 
@@ -126,7 +126,7 @@ fn a_large_reply_leaves_the_store_when_it_is_acknowledged_or_its_session_ends() 
 #[test]
 fn a_full_disk_takes_a_new_session_but_no_large_reply() {
     let open = Command { stamp: LogTime(0), keeps_history: false, change: Change::OpenSession };
-    assert!(Command::only_deletes(&open.encode_for(NEW, Portion::ALL, WorkLimit::USUAL)));
+    assert!(Command::only_deletes(&open.encode_for(NEW, Machine::new().limits())));
 
     let mut machine = Machine::with_session(NEW);
     machine.keeps_history = false;

@@ -7,6 +7,7 @@
 //! A large delete *defers* most of its keys to later entries of the log. Until these have run, the delete is *open*,
 //! and its records are *hidden*: invisible to reads, but costly to scan.
 
+use crate::format::key_record::full_size;
 use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, RequestError};
 use crate::model::id::Revision;
@@ -57,14 +58,16 @@ impl Cost {
     }
 
     pub(super) fn examine(&mut self, encoded: &[u8]) {
+        let bytes = full_size(encoded);
         self.examined_keys += 1;
-        self.largest_record = self.largest_record.max(encoded.len() as u64);
-        self.examined_bytes += encoded.len() as u64;
+        self.largest_record = self.largest_record.max(bytes);
+        self.examined_bytes += bytes;
     }
 
     pub(super) fn replace(&mut self, encoded: &[u8]) {
-        self.replaced_bytes += encoded.len() as u64;
-        self.largest_record = self.largest_record.max(encoded.len() as u64);
+        let bytes = full_size(encoded);
+        self.replaced_bytes += bytes;
+        self.largest_record = self.largest_record.max(bytes);
     }
 
     /// Refuses a transaction that would cost too much after replacing this many further bytes.

@@ -277,7 +277,10 @@ fn client_value(keyspace: Keyspace, stored: &Stored) -> Option<String> {
             if values.is_empty() { None } else { Some(values.join(" + ")) }
         }
         Keyspace::Causal => format::decode::<Version>(bytes).ok()?.value.as_deref().map(value_text),
-        Keyspace::Strong => strong::value_of(&stored.key, bytes).as_deref().map(value_text),
+        Keyspace::Strong => Some(match strong::value_of(&stored.key, bytes)? {
+            strong::ShownValue::Inline(value) => value_text(value),
+            strong::ShownValue::Large(bytes) => format!("{bytes} B"),
+        }),
     }
 }
 
