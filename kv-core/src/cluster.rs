@@ -6,11 +6,13 @@
 //! The leader also sends each new layout to all members, because some may not have the entry yet. A
 //! layout names the entry that produced it, so it is the same whether a node has computed or received it.
 //!
-//! A *layout* lists the members and the users, and says where data belongs. Its *epoch* is its version number.
+//! A *layout* lists the members and the users, and says where data belongs. Its *epoch* is its version number. A node
+//! *adopts* a layout when it stores the layout and switches to it.
 //!
 //! A command only says where data belongs. The members then move the data, and announce their progress with further
 //! commands, the [`reports`]. For example, a move of partitions has two *stages*, `Copy` and `Switch`, and each member
-//! reports when it has done its part of one.
+//! reports when it has done its part of one. A shard of `strong` has *settled* once its assigned members vote in it. A
+//! leaving member is *drained* once all its data has moved, and it no longer votes.
 //!
 //! Any message may be lost, so one timer repeats all proposals and reports until the layout shows their effect.
 //!
@@ -122,20 +124,41 @@ pub struct Cluster {
     /// The leader of the metadata group, as far as this node knows.
     leader: Option<NodeId>,
     /// The voters and learners of the metadata group, as last committed.
-    electorate: Arc<Membership>,
+    metadata_membership: Arc<Membership>,
     /// The commands that this node is to append to the log as the leader, with the epochs they were
     /// proposed under.
     proposals: Vec<(Epoch, ClusterCommand)>,
     retry_timer: Timer,
 }
 
-/// A layout that this node is to switch to. The node makes it durable, then calls [`Cluster::adopted`].
+/// A layout that this node is to switch to. The node writes it to its log, then calls [`Cluster::on_adoption_stored`].
 #[derive(Clone, Debug)]
 pub struct Adoption {
     /// The new layout.
     pub layout: Layout,
-    /// Whether this node enters a cluster with this layout: its first cluster, or another one than before.
-    pub switched: bool,
+    /// Whether the layout is that of this node's first cluster, or of another cluster than before.
+    pub enters_cluster: bool,
+}
+
+impl Adoption {
+    /// The adoption of another layout of the cluster that this node is in.
+    pub(crate) fn within_cluster(layout: Layout) -> Self {
+        Self { layout, enters_cluster: false }
+    }
+
+    /// The adoption with which this node founds or joins a cluster.
+    fn entering_cluster(layout: Layout) -> Self {
+        Self { layout, enters_cluster: true }
+    }
+}
+
+/// The members that should be in the metadata group, by their roles.
+#[derive(Debug, Default)]
+pub struct MetadataRoles {
+    /// The members that vote.
+    pub voters: BTreeSet<Replica>,
+    /// All other members. They get the log, but do not vote.
+    pub learners: BTreeSet<Replica>,
 }
 
 // The layout and the links of this node.
@@ -163,15 +186,21 @@ impl Cluster {
             linked: BTreeMap::new(),
             reports: reports::Reports::new(now.mono),
             leader: None,
-            electorate: Arc::default(),
+            metadata_membership: Arc::default(),
             proposals: Vec::new(),
             retry_timer: Timer::at(now.mono + RETRY_INTERVAL),
         }
     }
 
+    /// Whether the known layout lists this node, with its present data folder.
+    #[must_use]
+    pub fn is_member(&self) -> bool {
+        self.is_member
+    }
+
     /// The layout, if this node is a member of it.
     #[must_use]
-    pub fn membership(&self) -> Option<&Layout> {
+    pub fn layout_as_member(&self) -> Option<&Layout> {
         if self.is_member { self.layout.as_ref() } else { None }
     }
 
@@ -190,7 +219,8 @@ impl Cluster {
     /// Whether both this node and `other`, with that data folder, are members.
     #[must_use]
     pub fn has_member(&self, other: Replica) -> bool {
-        self.membership().is_some_and(|layout| layout.is_member(other.node, other.incarnation))
+        self.layout_as_member()
+            .is_some_and(|layout| layout.is_member(other.node, other.incarnation))
     }
 
     /// What this node sends first on every link.
@@ -205,13 +235,14 @@ impl Cluster {
         &self.linked
     }
 
-    /// Records that a link came up or went down.
-    pub fn link(&mut self, peer: Hello, up: bool) {
-        if up {
-            self.linked.insert(peer.node, peer);
-        } else {
-            self.linked.remove(&peer.node);
-        }
+    /// Records that a link has come up.
+    pub fn add_link(&mut self, peer: Hello) {
+        self.linked.insert(peer.node, peer);
+    }
+
+    /// Records that a link has gone down.
+    pub fn remove_link(&mut self, peer: NodeId) {
+        self.linked.remove(&peer);
     }
 }
 
@@ -238,18 +269,14 @@ impl Cluster {
             return None;
         }
 
-        if let Some(layout) = &self.layout {
-            // Switching authentication on is complete only once all members have the layout, so send it to the rest.
-            self.pending.spread_enabled_auth(now.mono, layout, &self.linked, self.layout_at, out);
-        }
+        self.spread_enabled_auth(now.mono, out);
         self.pending.expire(now.mono, self.layout.as_ref(), self.layout_at, out);
 
-        let adoption = match self.membership() {
-            None => self.seek_membership(now, entropy, replicas, out),
-            Some(_) => {
-                self.repeat_proposals(now, out);
-                None
-            }
+        let adoption = if self.is_member {
+            self.repeat_proposals(now, out);
+            None
+        } else {
+            self.seek_membership(now, entropy, replicas, out)
         };
         self.update_retry_timer(now.mono);
         adoption
@@ -277,17 +304,6 @@ impl Cluster {
         self.update_retry_timer(now.mono);
     }
 
-    /// Takes in the epoch that a node of this cluster has announced. A client that switches authentication on waits
-    /// until all members have announced that layout.
-    pub fn on_epoch(&mut self, sender: Replica, epoch: Epoch, out: &mut Outbox) {
-        if !self.pending.is_empty()
-            && self.has_member(sender)
-            && self.pending.on_epoch(sender.node, epoch)
-        {
-            self.answer_fulfilled(out);
-        }
-    }
-
     /// Forgets the change of a client that no longer waits. The change may still happen.
     pub fn forget_change(&mut self, id: RequestId) {
         self.pending.remove(id);
@@ -297,17 +313,17 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// As for [`Self::check`]. Nothing is proposed then.
+    /// As for [`Self::check_proposal`]. Nothing is proposed then.
     pub fn propose(
         &mut self,
         command: ClusterCommand,
         out: &mut Outbox,
     ) -> Result<(), RequestError> {
-        let (leader, epoch) = self.check(&command)?;
+        let (leader, epoch) = self.check_proposal(&command)?;
         if leader == self.me.node {
             self.proposals.push((epoch, command));
         } else {
-            out.send(leader, None, self.layout_at, ClusterMessage::Propose { epoch, command });
+            out.send_after(leader, self.layout_at, ClusterMessage::Propose { epoch, command });
         }
         Ok(())
     }
@@ -316,8 +332,11 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// If this node is not a member, the known layout rules the change out, or no leader can be reached.
-    pub fn check(&self, command: &ClusterCommand) -> Result<(NodeId, Epoch), RequestError> {
+    /// If this node knows no layout, its layout rules the change out, or no leader can be reached.
+    pub fn check_proposal(
+        &self,
+        command: &ClusterCommand,
+    ) -> Result<(NodeId, Epoch), RequestError> {
         let layout = self.layout.as_ref().ok_or(Unavailable::NotMember)?;
         change::has_effect(layout, command)?;
 
@@ -333,21 +352,27 @@ impl Cluster {
         // The sender may not know that the newcomer is a namesake: another machine with the name of a member.
         let adds_namesake = match &command {
             ClusterCommand::AddMember { name, incarnation, address, .. } => {
-                self.namesakes.includes(layout, NodeId::of_name(name), *incarnation, address)
+                self.namesakes.is_namesake(layout, NodeId::of_name(name), *incarnation, address)
             }
             _ => false,
         };
-        if Self::is_current(layout, epoch, &command) && !adds_namesake {
+        // Unlike `apply`, this makes no exception for a join: a sender with an older layout has checked the newcomer
+        // against that layout. The newcomer asks again, and is then checked anew.
+        if !Self::is_stale(layout, epoch, &command) && !adds_namesake {
             self.proposals.push((epoch, command));
         }
     }
 
     /// Sets the committed voters and learners of the metadata group. A leaving member is removed only once it no longer
     /// votes, so this may complete a removal.
-    pub fn set_electorate(&mut self, electorate: &Arc<Membership>, out: &mut Outbox) {
-        if !Arc::ptr_eq(&self.electorate, electorate) {
-            self.electorate = Arc::clone(electorate);
-            self.release_drained(out);
+    pub fn set_metadata_membership(
+        &mut self,
+        metadata_membership: &Arc<Membership>,
+        out: &mut Outbox,
+    ) {
+        if !Arc::ptr_eq(&self.metadata_membership, metadata_membership) {
+            self.metadata_membership = Arc::clone(metadata_membership);
+            self.remove_drained_members(out);
             self.answer_fulfilled(out);
         }
     }
@@ -390,9 +415,9 @@ impl Cluster {
     ) -> Option<Layout> {
         // Several nodes may join at the same time, and each join raises the epoch. So a join stays valid under a later
         // epoch. Other changes were meant for the layout that their sender knew.
-        let is_newcomer = matches!(command, ClusterCommand::AddMember { .. });
+        let is_join = matches!(command, ClusterCommand::AddMember { .. });
         let was_applied = at <= before.at;
-        let is_valid = is_newcomer || Self::is_current(before, epoch, command);
+        let is_valid = is_join || !Self::is_stale(before, epoch, command);
         if was_applied || !is_valid {
             return None;
         }
@@ -401,9 +426,9 @@ impl Cluster {
         Some(Layout { at, ..next })
     }
 
-    /// Whether a command that was proposed under an epoch is still valid. Reports always are, because they
-    /// name the epoch that they are about.
-    fn is_current(layout: &Layout, epoch: Epoch, command: &ClusterCommand) -> bool {
+    /// Whether a command that was proposed under `epoch` is *stale*, because the layout has changed since. A report
+    /// never is: `change::has_effect` checks by its content whether it still applies.
+    fn is_stale(layout: &Layout, epoch: Epoch, command: &ClusterCommand) -> bool {
         let is_report = matches!(
             command,
             ClusterCommand::MoveDone { .. }
@@ -411,31 +436,31 @@ impl Cluster {
                 | ClusterCommand::MemberDrained { .. }
                 | ClusterCommand::Sharding(ShardingChange::Report(..))
         );
-        layout.epoch <= epoch || is_report
+        epoch < layout.epoch && !is_report
     }
 
     /// Chooses the voters and the learners of the metadata group, given its current voters and the nodes that this one
-    /// can reach. A *learner* gets the log, but does not vote. The number of voters is odd. Members that stay and can
-    /// be reached come first, in as many zones as possible. Those that already vote are preferred.
+    /// can reach. The number of voters is odd. Members that stay and can be reached come first, in as many zones as
+    /// possible. Those that already vote are preferred.
     #[must_use]
-    pub fn voters(
+    pub fn choose_metadata_roles(
         &self,
-        current: &BTreeSet<Replica>,
+        current_voters: &BTreeSet<Replica>,
         reachable: &BTreeSet<NodeId>,
-    ) -> (BTreeSet<Replica>, BTreeSet<Replica>) {
-        let Some(layout) = &self.layout else { return Default::default() };
+    ) -> MetadataRoles {
+        let Some(layout) = &self.layout else { return MetadataRoles::default() };
         let mut members: Vec<Replica> = layout
             .members
             .iter()
             .map(|(node, member)| Replica { node: *node, incarnation: member.incarnation })
             .collect();
-        let count = voters_among(layout.staying().count());
+        let voter_count = voters_among(layout.staying().count());
 
         // The best candidates come first, because `false` sorts before `true`.
         members.sort_by_key(|member| {
             let leaving = layout.members.get(&member.node).is_some_and(|member| member.leaving);
             let unreachable = !reachable.contains(&member.node);
-            let is_no_voter = !current.contains(member);
+            let is_no_voter = !current_voters.contains(member);
             let is_other_node = member.node != self.me.node;
             (leaving, unreachable, is_no_voter, is_other_node, *member)
         });
@@ -447,13 +472,16 @@ impl Cluster {
                 && layout.members.get(node).is_some_and(|member| !member.leaving)
         };
         let fit = members.iter().map(|member| member.node).filter(is_fit);
-        let chosen = spread(&fit, count, |one, other| layout.share_zone(one, other));
-        let (mut voters, others): (Vec<_>, Vec<_>) =
+        let chosen = spread(&fit, voter_count, |one, other| layout.share_zone(one, other));
+        let (mut ranked, others): (Vec<_>, Vec<_>) =
             members.into_iter().partition(|member| chosen.contains(&member.node));
-        voters.extend(others);
+        ranked.extend(others);
 
-        let learners = voters.split_off(count.min(voters.len()));
-        (voters.into_iter().collect(), learners.into_iter().collect())
+        let (voters, learners) = ranked.split_at(voter_count.min(ranked.len()));
+        MetadataRoles {
+            voters: voters.iter().copied().collect(),
+            learners: learners.iter().copied().collect(),
+        }
     }
 }
 
@@ -474,45 +502,53 @@ impl Cluster {
             && mine.cluster == layout.cluster
         {
             let is_newer = layout.replaces(mine, self.me.replica());
-            return is_newer.then_some(Adoption { layout, switched: false });
+            return is_newer.then_some(Adoption::within_cluster(layout));
         }
 
         // The layout is of another cluster. If it lists this node, the node has asked to join, although it may have
         // forgotten that in a restart. The node switches only if it leaves no other member, no keys and no users
         // behind.
         let is_admitted = layout.is_member(self.me.node, self.me.incarnation);
-        let is_alone = self.membership().is_none_or(|mine| mine.members.len() == 1);
-        let loses_keys = self.holds_keys && self.membership().is_some();
+        let is_alone = self.layout_as_member().is_none_or(|mine| mine.members.len() == 1);
+        let loses_keys = self.holds_keys && self.is_member;
         // Check for users again: a client may have created one here since this node asked to join.
         let loses_users = mine.is_some_and(|mine| !mine.auth.users.is_empty());
         // A node that has lost data rejoins only the cluster that it was in.
-        let belongs_elsewhere =
-            self.joining.former.as_ref().is_some_and(|former| former.cluster != layout.cluster);
+        let belongs_elsewhere = self
+            .joining
+            .former_layout
+            .as_ref()
+            .is_some_and(|former| former.cluster != layout.cluster);
 
         let may_adopt =
             is_admitted && is_alone && !loses_keys && !loses_users && !belongs_elsewhere;
-        may_adopt.then_some(Adoption { layout, switched: true })
+        may_adopt.then_some(Adoption::entering_cluster(layout))
     }
 
-    /// Replaces the layout with one that only adds a report and keeps its epoch. The record of the new layout ends at
-    /// `at` in the node's log.
-    pub fn layout_updated(&mut self, layout: Layout, at: LogPosition, out: &mut Outbox) {
+    /// Takes in a layout that only adds a report. Such a layout keeps the epoch, and needs no [`Adoption`]. Its record
+    /// ends at `at` in the node's log.
+    pub fn on_report_stored(&mut self, layout: Layout, at: LogPosition, out: &mut Outbox) {
         self.set_layout(layout);
         self.layout_at = at;
         self.answer_fulfilled(out);
     }
 
-    /// Switches to a layout whose record ends at `at` in the node's log. The leader sends the layout to all members,
-    /// and clients whose changes it fulfils are answered.
-    pub fn adopted(&mut self, now: Now, adoption: Adoption, at: LogPosition, out: &mut Outbox) {
-        let Adoption { layout, switched } = adoption;
-        // The *ballot* holds what this node has promised to the nodes with which it founds a cluster.
-        self.update_ballot_for(&layout, switched);
+    /// Switches to an adopted layout, whose record ends at `at` in the node's log. The leader sends the layout to all
+    /// members, and clients whose changes it fulfils are answered.
+    pub fn on_adoption_stored(
+        &mut self,
+        now: Now,
+        adoption: Adoption,
+        at: LogPosition,
+        out: &mut Outbox,
+    ) {
+        let Adoption { layout, enters_cluster } = adoption;
+        self.update_promise_for(&layout, enters_cluster);
         self.me.cluster = Some(layout.cluster);
         self.me.version = layout.version;
         self.partitions = layout.ring.partitions();
         self.layout_at = at;
-        if switched {
+        if enters_cluster {
             self.joining.on_joined();
             self.reports.on_other_cluster();
             self.proposals.clear();
@@ -520,21 +556,21 @@ impl Cluster {
 
         // Send before `set_layout`: the removed members are found by comparing with the previous layout.
         if self.leader == Some(self.me.node) {
-            self.send_to_members(&layout, switched, out);
+            self.send_to_members(&layout, enters_cluster, out);
         }
 
         self.set_layout(layout);
-        if switched {
+        if enters_cluster {
             // If this node has just founded the cluster, it invites the linked nodes that have none.
-            self.invite_all(out);
+            self.invite_after_founding(out);
         }
         self.answer_fulfilled(out);
         self.update_retry_timer(now.mono);
     }
 
     /// As the leader, sends a new layout to all linked members, and to those that it removes.
-    fn send_to_members(&self, layout: &Layout, switched: bool, out: &mut Outbox) {
-        let previous = if switched { None } else { self.layout.as_ref() };
+    fn send_to_members(&self, layout: &Layout, enters_cluster: bool, out: &mut Outbox) {
+        let previous = if enters_cluster { None } else { self.layout.as_ref() };
         let previous_members = previous.into_iter().flat_map(|previous| &previous.members);
         let removed = previous_members.filter(|(node, _)| !layout.members.contains_key(node));
 
@@ -543,7 +579,7 @@ impl Cluster {
                 self.linked.get(&node).is_some_and(|hello| hello.incarnation == member.incarnation);
             if node != self.me.node && is_linked {
                 let message = ClusterMessage::Adopt(Box::new(layout.clone()));
-                out.send(node, None, self.layout_at, message);
+                out.send_after(node, self.layout_at, message);
             }
         }
     }
@@ -559,17 +595,17 @@ impl Cluster {
     /// Answers the clients whose changes the layout now shows.
     fn answer_fulfilled(&mut self, out: &mut Outbox) {
         if let Some(layout) = &self.layout {
-            self.pending.answer_fulfilled(layout, &self.electorate, self.layout_at, out);
+            self.pending.answer_fulfilled(layout, &self.metadata_membership, self.layout_at, out);
         }
     }
 
     /// Proposes again all changes and reports whose effect the layout does not show yet.
     fn repeat_proposals(&mut self, now: Now, out: &mut Outbox) {
         if let Some(layout) = &self.layout {
-            self.pending.refuse_auth_changes(layout, self.layout_at, out);
+            self.pending.refuse_impossible_auth_changes(layout, self.layout_at, out);
         }
         self.repeat_merge(now, out);
-        self.report_own_options(out);
+        self.update_own_entry(out);
 
         for command in self.pending.commands(self.layout.as_ref()) {
             // Errors are temporary: either the layout that fulfils the change is on its way, or the leader
@@ -577,14 +613,14 @@ impl Cluster {
             let _ = self.propose(command, out);
         }
 
-        self.report_done(now.mono, out);
-        self.report_settled(out);
-        self.release_drained(out);
+        self.report_finished_stage(now.mono, out);
+        self.report_settled_shards(out);
+        self.remove_drained_members(out);
     }
 
     /// Keeps the retry timer running as long as there is something to repeat.
     fn update_retry_timer(&mut self, now: Mono) {
-        let must_repeat = match self.membership() {
+        let must_repeat = match self.layout_as_member() {
             None => true, // The node keeps trying to join or found a cluster.
             Some(layout) => {
                 layout.moving.is_some()
@@ -592,7 +628,7 @@ impl Cluster {
                     || self.joining.is_merging()
                     || !self.pending.is_empty()
                     || self.reports.has_settled_shards()
-                    || self.has_new_options(layout)
+                    || self.has_outdated_entry(layout)
             }
         };
 

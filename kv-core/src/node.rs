@@ -72,9 +72,9 @@ mod renewal;
 mod settings;
 mod state;
 mod status;
-mod step_aside;
 mod store_maintenance;
 mod view;
+mod watchdog;
 mod wiring;
 
 use alloc::collections::BTreeSet;
@@ -85,8 +85,8 @@ use self::admin::Admin;
 use self::keyspaces::Keyspaces;
 use self::metadata::{METADATA, Metadata};
 use self::settings::SettingsInForce;
-use self::step_aside::Watchdog;
 use self::store_maintenance::StoreMaintenance;
+use self::watchdog::Watchdog;
 use crate::cluster::Cluster;
 use crate::io::outbox::Outbox;
 use crate::io::{Boot, Input, Output};
@@ -160,7 +160,7 @@ pub struct Node {
     /// This node's replicas of the metadata group and of the shards of `strong`.
     groups: Groups,
     /// Compares those replicas with the ones on other nodes.
-    checks: Checks,
+    replica_checks: Checks,
     metadata: Metadata,
     /// Requests syncs, notices a disk that hangs, and tracks a planned stop.
     watchdog: Watchdog,
@@ -173,7 +173,7 @@ pub struct Node {
     admin: Admin,
     /// Where the Raft logs of the shards ended at the start. If the data folder turns out to be *outdated*, which means
     /// that it has lost durable data, this tells whether the node has added entries since.
-    opened_logs: Vec<EntryId>,
+    log_ends_at_start: Vec<EntryId>,
     /// Whether this node has lost data, and still lacks copies or votes.
     is_refilling: bool,
     halted: Option<Halted>,
@@ -203,10 +203,10 @@ impl Node {
         }
 
         // If the process was paused, users or their permissions may have changed meanwhile. `on_input` notices such a
-        // pause, and `follow_users` then withdraws from the keyspaces the work whose rights must be checked again. Both
-        // come before the input, so that no keyspace goes on with a request that is no longer allowed.
+        // pause, and `follow_users_status` then withdraws from the keyspaces the work whose rights must be checked
+        // again. Both come before the input, so that no keyspace goes on with a request that is no longer allowed.
         self.requests.users_mut().on_input(now);
-        self.requests.follow_users(now, &mut self.keyspaces, &mut self.out);
+        self.requests.follow_users_status(now, &mut self.keyspaces, &mut self.out);
 
         // The most frequent inputs, such as heartbeats, do not affect Raft. Settling can then skip the Raft groups.
         let concerns_groups = inputs::concerns_groups(&input);
@@ -216,7 +216,11 @@ impl Node {
             Input::Request { id, caller, request, reply_limit } => {
                 let operation = inputs::operation_of(&request);
                 self.out.event(EventKind::Requested { request: id, operation });
-                self.submit(now, Work::Call(ClientCall { id, caller, request, reply_limit }), disk);
+                self.submit_work(
+                    now,
+                    Work::Call(ClientCall { id, caller, request, reply_limit }),
+                    disk,
+                );
             }
             Input::Cancel { id } => {
                 self.requests.cancel(id, &mut self.keyspaces, &mut self.out);
@@ -260,7 +264,7 @@ impl Node {
         }
 
         // Inputs about links only queue their changes in `detours`. This passes them on to the other parts.
-        self.follow_links(now, disk);
+        self.pass_on_link_changes(now, disk);
         if self.halted.is_none() {
             self.settle(now, concerns_groups, disk);
         }
@@ -288,7 +292,7 @@ impl Node {
             self.keyspaces.next_deadline(&self.cluster),
             self.groups.next_deadline(),
             self.requests.next_deadline(),
-            self.checks.next_deadline(),
+            self.replica_checks.next_deadline(),
             self.watchdog.next_deadline(),
             held_outputs,
             self.maintenance.next_deadline(),
@@ -314,11 +318,11 @@ impl Node {
 /// Handling single inputs.
 impl Node {
     /// Begins a request or a message, unless [`Requests`] refuses it or makes it wait.
-    fn submit(&mut self, now: Now, work: Work, disk: &mut dyn Disk) {
+    fn submit_work(&mut self, now: Now, work: Work, disk: &mut dyn Disk) {
         if let Some(ready) =
             self.with_requests(now, disk, |requests, env| requests.submit(env, work))
         {
-            self.begin(now, ready, disk);
+            self.begin_work(now, ready, disk);
         }
     }
 
@@ -326,7 +330,7 @@ impl Node {
         if let Err(error) = result
             && !is_injected(Bug::SyncErrorIgnored)
         {
-            self.halt(Halt::Disk, error.to_string(), None);
+            self.halt(Halt::Disk, error.to_string());
             return;
         }
 
@@ -356,15 +360,7 @@ impl Node {
 
     fn on_timer(&mut self, now: Now, disk: &mut dyn Disk) {
         self.watchdog.on_timer(now.mono, &mut self.out);
-        if self.watchdog.take_release_request(now.mono) {
-            // This node is about to stop. Its heartbeats ask the members that depend on it to *release* it: to confirm
-            // that they await no more answers from it.
-            let dependents: BTreeSet<_> =
-                self.watchdog.dependents(&self.cluster, &self.peers).collect();
-            for node in dependents {
-                self.with_peers(now, |peers, env| peers.send_heartbeats(env, node));
-            }
-        }
+        self.ask_for_release_if_due(now);
 
         self.with_folder_checks(now, |folder_checks, env| folder_checks.on_timer(env, disk));
         let has_halted = halt::if_folder_is_bad(self, now);
@@ -376,7 +372,7 @@ impl Node {
         if self.store.lacks_files() {
             self.peers.note_blocked_store();
         }
-        if self.cluster.membership().is_some() {
+        if self.cluster.is_member() {
             self.with_peers(now, Peers::on_timer);
         }
 
@@ -394,9 +390,24 @@ impl Node {
         if self.review_at <= now.mono {
             self.review(now, disk);
         }
-        self.with_checks(now, disk, Checks::on_timer);
+        self.with_replica_checks(now, disk, Checks::on_timer);
         self.groups.tick(now.mono);
         self.maintenance.on_timer(now.mono, &mut self.store, disk);
+    }
+
+    /// While this node is about to stop, its heartbeats ask the members that depend on it to *release* it: to confirm
+    /// that they await no more answers from it.
+    fn ask_for_release_if_due(&mut self, now: Now) {
+        let is_due = self.watchdog.take_release_request(now.mono);
+        if !is_due {
+            return;
+        }
+
+        let dependents: BTreeSet<_> =
+            self.watchdog.dependents(&self.cluster, &self.peers).collect();
+        for node in dependents {
+            self.with_peers(now, |peers, env| peers.send_heartbeats(env, node));
+        }
     }
 
     /// Does the periodic work that has no timer of its own, such as reviewing who votes in the Raft groups.
@@ -412,8 +423,8 @@ impl Node {
         self.with_admin(now, disk, Admin::review);
         self.cluster.remind_unadmitted(&mut self.out);
         self.is_refilling = refilling::is_refilling(self);
-        self.checks.forget_old(now.mono, &self.groups);
-        self.with_checks(now, disk, Checks::review);
+        self.replica_checks.forget_old(now.mono, &self.groups);
+        self.with_replica_checks(now, disk, Checks::review);
 
         self.review_at = now.mono + review_interval(&self.cluster, &self.groups, &self.settings);
         // The timer brings an input at `review_at`. If none comes until much later, the process was paused.
@@ -435,7 +446,7 @@ impl Node {
     /// Lets the protocols react to each other, until neither the Raft groups nor the status of the users change.
     fn settle_protocols(&mut self, now: Now, mut concerns_groups: bool, disk: &mut dyn Disk) {
         loop {
-            concerns_groups |= self.resume_waiting(now, disk);
+            concerns_groups |= self.resume_waiting_work(now, disk);
             let users_status = self.requests.users().status();
 
             for change in self.keyspaces.causal.take_proposals() {
@@ -497,11 +508,13 @@ impl Node {
         }
 
         if let Some(failure) = self.store.failure().cloned() {
-            self.halt(Halt::Disk, failure.to_string(), None);
-        } else if self.watchdog.schedule_sync(now.mono, &self.store, &self.settings)
-            && self.halted.is_none()
-        {
-            self.watchdog.sync(now.mono, self.store.end(), &self.settings, &mut self.out);
+            self.halt(Halt::Disk, failure.to_string());
+            return;
+        }
+
+        let is_sync_due = self.watchdog.schedule_sync(now.mono, &self.store, &self.settings);
+        if is_sync_due && self.halted.is_none() {
+            self.watchdog.request_sync(now.mono, self.store.end(), &self.settings, &mut self.out);
         }
     }
 
@@ -521,11 +534,17 @@ impl Node {
         self.with_peers(now, |peers, env| peers.set_condition(env, condition));
     }
 
-    /// Stops for good. The node records `event`, or else `EventKind::Halted`.
-    fn halt(&mut self, cause: Halt, reason: String, event: Option<EventKind>) {
+    /// Stops for good.
+    fn halt(&mut self, cause: Halt, reason: String) {
+        let event = EventKind::Halted { reason: reason.clone() };
+        self.halt_with_event(cause, reason, event);
+    }
+
+    /// Like [`Self::halt`], but records `event` instead of `EventKind::Halted`.
+    fn halt_with_event(&mut self, cause: Halt, reason: String, event: EventKind) {
         if self.halted.is_none() {
             self.out.drop_held();
-            self.out.event(event.unwrap_or_else(|| EventKind::Halted { reason: reason.clone() }));
+            self.out.event(event);
             let refusal = Unavailable::Halted { reason: reason.as_str().into() };
             self.requests.refuse_all(&refusal, &mut self.out);
             self.halted = Some(Halted { cause, reason });

@@ -140,7 +140,7 @@ impl Peers {
     /// Whether this node has links, but suspects all other members.
     pub(crate) fn is_isolated(&self) -> bool {
         let has_links = !self.view.linked_members().is_empty();
-        has_links && self.gossip.members().all(|(_, peer)| !peer.alive)
+        has_links && self.gossip.members().all(|(_, peer)| !peer.is_trusted)
     }
 
     /// The time of day by the clocks of most members. Keys expire by this time, so that one wrong clock does no harm.
@@ -260,7 +260,7 @@ impl Peers {
         let settings_digest = self.settings.document().digest();
 
         // Only the links to members are measured, so any other node gets a message without `timing`.
-        let message = if self.gossip.knows(to) {
+        let message = if self.gossip.is_other_member(to) {
             let timing = self.performance.timing(env.now.mono, to).into();
             GossipMessage::TimedHeartbeats {
                 beats,
@@ -284,7 +284,7 @@ impl Peers {
 
         // The message describes this node's settings, so it waits until their last change is durable.
         let after = self.settings.written_at();
-        env.out.send(to, None, after, message);
+        env.out.send_after(to, after, message);
     }
 
     /// Takes in a member's message, if it has heartbeats.
@@ -305,7 +305,7 @@ impl Peers {
         if let GossipMessage::TimedHeartbeats { timing, .. } = message {
             self.performance.on_timing(now.mono, from, **timing);
         }
-        if self.gossip.knows(from) {
+        if self.gossip.is_other_member(from) {
             self.clocks.note(now.mono, from, *wall);
         }
 
@@ -338,7 +338,7 @@ impl Peers {
         // A member whose disk seems much faster may just be idle, and have synced too rarely to tell. It tests its disk
         // once it hears that this node's is slow. So include it among the receivers of this node's next heartbeats.
         for &node in performance.members_with_faster_disks() {
-            gossip.include(node);
+            gossip.add_receiver(node);
         }
     }
 

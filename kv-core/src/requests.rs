@@ -43,7 +43,7 @@ mod work;
 use smallvec::SmallVec;
 
 use self::access::{Access, Rights};
-use self::forwarding::Received;
+use self::forwarding::ReceivedForwards;
 pub(crate) use self::forwarding::{Answer, ForwardId};
 pub(crate) use self::in_flight::{InFlight, OpenRequest, Origin, Whose};
 use self::known_users::KnownUsers;
@@ -94,7 +94,7 @@ pub(crate) struct Requests {
     access: Access,
     withdrawals: Withdrawals,
     /// The forwarded requests that have arrived lately, so that a second copy is dropped.
-    received: Received,
+    received_forwards: ReceivedForwards,
 }
 
 /// How much [`Requests`] holds.
@@ -121,24 +121,26 @@ impl Requests {
             users: KnownUsers::new(rules.rights_delay),
             access: Access::new(rules.has_secret),
             withdrawals: Withdrawals::default(),
-            received: Received::default(),
+            received_forwards: ReceivedForwards::default(),
         }
     }
 
     /// Returns new work if it may begin now. Otherwise it is refused, or waits for [`Self::next_ready`].
     pub(crate) fn submit(&mut self, env: &mut Env<'_>, work: Work) -> Option<Pending> {
         // A forwarded request that arrives twice is dropped here, before a wait lets other requests overtake it.
-        let is_duplicate = work.forward_id().is_some_and(|id| !self.received.note(id));
-        if is_duplicate {
-            return None;
+        if let Some(id) = work.forward_id() {
+            let is_new = self.received_forwards.note(id);
+            if !is_new {
+                return None;
+            }
         }
 
-        let confirmed_by = ConfirmedBy::ReadAfter(self.users.reads_begun());
-        self.begin_or_hold(env, Pending::new(work, confirmed_by))
+        let confirmed_by = ConfirmedBy::ReadAfter(self.users.confirmations_begun());
+        self.begin_or_wait(env, Pending::new(work, confirmed_by))
     }
 
     /// Returns work that passes all checks. Otherwise the work is refused, or waits.
-    fn begin_or_hold(&mut self, env: &mut Env<'_>, mut pending: Pending) -> Option<Pending> {
+    fn begin_or_wait(&mut self, env: &mut Env<'_>, mut pending: Pending) -> Option<Pending> {
         match self.check(env, &mut pending) {
             Verdict::Begin => return self.begin(env.now, pending),
             Verdict::Wait(reason) => self.wait(env, reason, pending),
@@ -252,7 +254,7 @@ impl Requests {
         self.waiting.wake(Reason::Folders, may_go_on);
 
         while let Some(pending) = self.waiting.pop_due(env.now) {
-            if let Some(ready) = self.begin_or_hold(env, pending) {
+            if let Some(ready) = self.begin_or_wait(env, pending) {
                 return Some(ready);
             }
         }
@@ -264,7 +266,7 @@ impl Requests {
         loop {
             // An answer whose rights cannot be checked yet waits like other work.
             let hold_answer = |now, answer| {
-                self.waiting.insert_for_rights(now, Pending::new(answer, ConfirmedBy::AnyRead))
+                self.waiting.insert_for_users(now, Pending::new(answer, ConfirmedBy::AnyRead))
             };
             let output = self.access.poll(out, hold_answer)?;
 
@@ -272,7 +274,7 @@ impl Requests {
             if let Output::Reply { id, result } = &output
                 && let Some(write) = self.withdrawals.on_reply(*id, result)
             {
-                self.waiting.insert_for_rights(Mono::AT_ONCE, write);
+                self.waiting.insert_for_users(Mono::AT_ONCE, write);
             } else {
                 return Some(output);
             }
@@ -288,7 +290,7 @@ fn fetch_keys(env: &mut Env<'_>, pending: &mut Pending) -> Option<PrefetchId> {
     }
 
     let keys = (env.lookups)(&pending.work).keys;
-    let awaited_keys = if pending.work.is_broadcast() {
+    let awaited_keys = if pending.work.is_causal_updates() {
         // A message with the writes of a causal replica only starts its disk reads, and does not wait for them here.
         // Its writes wait in the backlog of `causal` instead, where they stay in order and are not asked for again.
         env.store.prefetch(keys, &mut Waits::default(), env.disk);
@@ -335,7 +337,7 @@ impl Requests {
         out: &mut Outbox,
     ) {
         self.users.follow_layout(now, layout, me, is_first);
-        self.follow_users(now, keyspaces, out);
+        self.follow_users_status(now, keyspaces, out);
 
         let have_users_changed = self.access.set_users(&layout.auth);
         if have_users_changed {
@@ -347,7 +349,7 @@ impl Requests {
     /// Acts on changes in whether this node's users are up to date: wakes the work that waits for them, or withdraws
     /// the open writes. The node makes such changes through [`Self::users_mut`], and must call this before a keyspace
     /// can go on with a waiting write.
-    pub(crate) fn follow_users(
+    pub(crate) fn follow_users_status(
         &mut self,
         now: Now,
         keyspaces: &mut dyn Withdraw,
@@ -368,7 +370,7 @@ impl Requests {
     /// unless its rights certainly hold.
     fn check_writes_again(&mut self, now: Mono, keyspaces: &mut dyn Withdraw, out: &mut Outbox) {
         for (id, caller) in self.access.open_writes() {
-            self.withdrawals.want(id, caller);
+            self.withdrawals.mark_as_wanted(id, caller);
         }
         self.withdraw_writes(now, keyspaces, out);
     }
@@ -383,9 +385,9 @@ impl Requests {
     ) {
         let is_allowed =
             |work: &Work| self.access.check(work, ConfirmedBy::AnyRead) == Rights::Granted;
-        for (id, write) in self.withdrawals.collect(now, is_allowed, keyspaces, out) {
+        for (id, write) in self.withdrawals.take_back_wanted(now, is_allowed, keyspaces, out) {
             self.access.forget(id);
-            self.waiting.insert_for_rights(now, write);
+            self.waiting.insert_for_users(now, write);
         }
     }
 
@@ -430,11 +432,11 @@ impl Requests {
     }
 
     /// The number of a read of the metadata group that should begin now, to confirm the users.
-    pub(crate) fn next_confirmation(&mut self) -> Option<u64> {
-        self.users.next_read(self.waiting.has(Reason::Users))
+    pub(crate) fn begin_due_confirmation(&mut self) -> Option<u64> {
+        self.users.begin_confirmation_if_due(self.waiting.has(Reason::Users))
     }
 
-    /// When [`Self::next_ready`] or [`Self::next_confirmation`] is due.
+    /// When [`Self::next_ready`] or [`Self::begin_due_confirmation`] is due.
     pub(crate) fn next_deadline(&self) -> Option<Mono> {
         let confirmation = self.users.next_deadline(self.waiting.has(Reason::Users));
         earliest(self.waiting.next_deadline(), confirmation)

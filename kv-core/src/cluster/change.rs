@@ -162,7 +162,7 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
                 release: release.clone(),
             };
             layout.members.insert(node, member);
-            member_changed(&mut layout, before, node, new_epoch);
+            place_after_change_of_member(&mut layout, before, node, new_epoch);
         }
         ClusterCommand::UpdateMember { node, address, placement, release } => {
             if let Some(member) = layout.members.get_mut(node) {
@@ -181,7 +181,7 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
             } else if let Some(member) = layout.members.get_mut(node) {
                 member.leaving = true;
             }
-            member_changed(&mut layout, before, *node, new_epoch);
+            place_after_change_of_member(&mut layout, before, *node, new_epoch);
         }
         ClusterCommand::MemberDrained { node } => {
             layout.members.remove(node);
@@ -233,7 +233,12 @@ fn settle_shard(layout: &mut Layout, before: &Layout, shard: ShardId) -> bool {
 }
 
 /// Places the data of all keyspaces anew, after a node was admitted or removed.
-fn member_changed(layout: &mut Layout, before: &Layout, node: NodeId, new_epoch: Epoch) {
+fn place_after_change_of_member(
+    layout: &mut Layout,
+    before: &Layout,
+    node: NodeId,
+    new_epoch: Epoch,
+) {
     move_partitions(layout, new_epoch);
     shard_placement::place(layout, before);
     layout.causal = layout.sharding_after_change_of(node);

@@ -21,8 +21,8 @@
 //! of the new one stop serving keys.
 //!
 //! A node whose folder turns out to be outdated has lost only some data. It keeps the rest in a *renewed* folder, with
-//! its last layout, and waits until its cluster admits it again. Such a *survivor* proves that there is a cluster, so
-//! nobody who has heard from it founds one.
+//! its last layout, and waits until its cluster admits it again. Such a *renewed node* proves that there is a cluster,
+//! so nobody who has heard from it founds one.
 
 mod second_cluster;
 mod waiting;
@@ -64,9 +64,9 @@ struct Round {
     promised: BTreeSet<NodeId>,
 }
 
-/// A node that waits with a renewed folder. Survivors are ordered by the epochs of their last layouts.
+/// A node that waits with a renewed folder. Such nodes are ordered by the epochs of their last layouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Survivor {
+struct RenewedNode {
     epoch: Epoch,
     node: NodeId,
 }
@@ -78,28 +78,28 @@ pub(super) struct Ballot {
     nodes: Vec<ListedNode>,
     /// The listed nodes that were in a cluster at their latest hello, even if their links have gone down since.
     in_cluster: BTreeSet<NodeId>,
-    /// Since when a majority without data can be reached.
-    ready_since: Option<Mono>,
+    /// Since when this node reaches a majority of the list that is in no cluster.
+    has_majority_since: Option<Mono>,
     /// The number of the last round. Each start begins at a random number, so that a promise from before a restart
     /// does not count for a new round.
     last_round: u64,
     /// The round in which this node asks for promises, if it does.
-    asking: Option<Round>,
+    own_round: Option<Round>,
     /// The promise that this node has made, if any.
     promise: Option<Promise>,
     /// The log position at which the promise becomes durable, once it is written.
     promise_at: Option<LogPosition>,
     /// The nodes that have sent the layout of another cluster since their latest hello.
-    elsewhere: BTreeSet<NodeId>,
+    in_other_cluster: BTreeSet<NodeId>,
     /// Whether this process has seen a majority of the list without data. A new node takes this as a sign that its
     /// cluster has only just been founded, and so may be a second one.
     saw_empty_majority: bool,
     /// A node that is in an older cluster. If there is one, this node's cluster was founded by mistake.
-    older: Option<NodeId>,
-    /// The survivor with the latest layout, among those that have sent theirs.
-    best_survivor: Option<Survivor>,
+    node_of_older_cluster: Option<NodeId>,
+    /// The renewed node with the latest layout, among those that have sent theirs.
+    latest_renewed: Option<RenewedNode>,
     /// The last explanation of what this node waits for, so that it is recorded only once.
-    reported_wait: String,
+    last_reported_wait: String,
 }
 
 impl Ballot {
@@ -138,11 +138,12 @@ impl Ballot {
     }
 
     /// The first node of the list asks at once. The others give it a head start, and then ask one after the other.
-    fn delay_before_asking(&self, me: NodeId, free_nodes: &[NodeId]) -> Micros {
+    fn delay_before_asking(&self, me: NodeId, listed_without_cluster: &[NodeId]) -> Micros {
         if self.is_first(me) {
             return Micros(0);
         }
-        let nodes_ahead = free_nodes.iter().take_while(|node| **node != me).count() as u64;
+        let nodes_ahead =
+            listed_without_cluster.iter().take_while(|node| **node != me).count() as u64;
         Micros(HEAD_START.0 + RETRY_INTERVAL.0 * nodes_ahead)
     }
 
@@ -158,7 +159,7 @@ impl Ballot {
 
     /// Whether a majority, with this node itself, has promised to let this node found the cluster.
     fn is_won(&self) -> bool {
-        self.asking.as_ref().is_some_and(|round| round.promised.len() + 1 >= self.majority())
+        self.own_round.as_ref().is_some_and(|round| round.promised.len() + 1 >= self.majority())
     }
 }
 
@@ -167,23 +168,23 @@ impl Cluster {
     /// Continues the founding of the listed cluster. Returns whether this node founds it now.
     pub(super) fn seek_promises(&mut self, now: Mono, out: &mut Outbox) -> bool {
         let me = self.me.node;
-        let free = self.free_nodes();
+        let without_cluster = self.listed_without_cluster();
         let knows_cluster = self.knows_cluster();
         let ballot = &mut self.joining.ballot;
 
         if let Some((promise, at)) = ballot.promise.zip(ballot.promise_at) {
             // This node has promised, so it begins no round of its own. It repeats the promise in case that was lost.
             // If the promise no longer counts, the other node answers by releasing it.
-            out.send(promise.founder, None, at, ClusterMessage::Promised { round: promise.round });
+            out.send_after(promise.founder, at, ClusterMessage::Promised { round: promise.round });
             return false;
         }
-        if free.len() < ballot.majority() || knows_cluster {
-            ballot.ready_since = None;
+        if without_cluster.len() < ballot.majority() || knows_cluster {
+            ballot.has_majority_since = None;
             return false;
         }
 
-        let ready_since = *ballot.ready_since.get_or_insert(now);
-        if now < ready_since + ballot.delay_before_asking(me, &free) {
+        let has_majority_since = *ballot.has_majority_since.get_or_insert(now);
+        if now < has_majority_since + ballot.delay_before_asking(me, &without_cluster) {
             return false;
         }
         if ballot.is_won() {
@@ -191,14 +192,16 @@ impl Cluster {
         }
 
         // Begin a round unless one is under way, and ask those who have not promised in it.
-        let list = ballot.digest();
-        let round = ballot.asking.get_or_insert_with(|| {
+        let list_digest = ballot.digest();
+        let round = ballot.own_round.get_or_insert_with(|| {
             ballot.last_round = ballot.last_round.wrapping_add(1);
             Round { number: ballot.last_round, promised: BTreeSet::new() }
         });
-        for node in free.into_iter().filter(|node| *node != me && !round.promised.contains(node)) {
-            let message = ClusterMessage::Found { round: round.number, list };
-            out.send(node, None, LogPosition::START, message);
+        for node in
+            without_cluster.into_iter().filter(|node| *node != me && !round.promised.contains(node))
+        {
+            let message = ClusterMessage::Found { round: round.number, list: list_digest };
+            out.send_without_sync(node, message);
         }
         // A node that is alone on its list has won already.
         ballot.is_won()
@@ -208,9 +211,13 @@ impl Cluster {
 // The promise as the sign of a new cluster, and other signs of a cluster.
 impl Cluster {
     /// Makes the batch that stores a new layout also store or remove the promise, as that layout requires.
-    pub fn add_promise_to(&self, Adoption { layout, switched }: &Adoption, batch: &mut Batch) {
-        let promise = self.promise_in(layout, *switched);
-        if !switched && promise == self.joining.ballot.promise {
+    pub fn add_promise_to(
+        &self,
+        Adoption { layout, enters_cluster }: &Adoption,
+        batch: &mut Batch,
+    ) {
+        let promise = self.promise_in(layout, *enters_cluster);
+        if !enters_cluster && promise == self.joining.ballot.promise {
             return;
         }
         match promise {
@@ -220,20 +227,18 @@ impl Cluster {
     }
 
     /// Follows a new layout, once the batch of [`Self::add_promise_to`] is written.
-    pub(super) fn update_ballot_for(&mut self, layout: &Layout, switched: bool) {
-        self.joining.ballot.promise = self.promise_in(layout, switched);
-        if switched {
-            self.joining.ballot.older = None;
+    pub(super) fn update_promise_for(&mut self, layout: &Layout, enters_cluster: bool) {
+        self.joining.ballot.promise = self.promise_in(layout, enters_cluster);
+        if enters_cluster {
+            self.joining.ballot.node_of_older_cluster = None;
         }
     }
 
     /// The promise that this node keeps under a layout. In a new cluster, it lasts until all listed nodes are members.
     /// The promise then only marks the cluster as new, so its round does not matter.
-    ///
-    /// `switched` says that the layout is this node's first, or belongs to another cluster than the one before.
-    fn promise_in(&self, layout: &Layout, switched: bool) -> Option<Promise> {
+    fn promise_in(&self, layout: &Layout, enters_cluster: bool) -> Option<Promise> {
         let ballot = &self.joining.ballot;
-        let is_new = if switched {
+        let is_new = if enters_cluster {
             self.layout.is_none() && !self.joining.has_data()
         } else {
             ballot.marks_new_cluster()
@@ -262,7 +267,7 @@ impl Cluster {
     /// Whether there is any sign of an existing cluster, so that none may be founded.
     fn knows_cluster(&self) -> bool {
         self.known_member().is_some()
-            || self.joining.ballot.best_survivor.is_some()
+            || self.joining.ballot.latest_renewed.is_some()
             || self.waits_for_readmission()
             // A member has refused a link because it could not reach this node. So there is a member.
             || self.joining.is_unreached
@@ -270,12 +275,12 @@ impl Cluster {
 
     /// The listed nodes that are in no cluster, as far as this node can see, in the order of the list.
     /// This node is among them.
-    fn free_nodes(&self) -> Vec<NodeId> {
-        let is_free = |node: &NodeId| {
+    fn listed_without_cluster(&self) -> Vec<NodeId> {
+        let has_no_cluster = |node: &NodeId| {
             let peer = self.linked.get(node);
             *node == self.me.node || peer.is_some_and(|peer| peer.cluster.is_none())
         };
-        self.joining.ballot.listed_ids().filter(is_free).collect()
+        self.joining.ballot.listed_ids().filter(has_no_cluster).collect()
     }
 }
 
@@ -288,7 +293,7 @@ impl Cluster {
             return;
         }
 
-        if self.joining.ballot.majority() <= self.free_nodes().len() {
+        if self.joining.ballot.majority() <= self.listed_without_cluster().len() {
             self.joining.ballot.saw_empty_majority = true;
         }
 
@@ -299,28 +304,35 @@ impl Cluster {
             self.ask_to_join(peer, out);
         }
 
-        if let Some(round) = &mut self.joining.ballot.asking {
+        if let Some(round) = &mut self.joining.ballot.own_round {
             round.promised.remove(&peer); // The peer may have lost its disk since it promised.
         }
         let ballot = &self.joining.ballot;
         // If this link has just completed a majority, the first node need not wait for its timer.
-        if ballot.is_first(self.me.node) && self.free_nodes().len() == ballot.majority() {
+        if ballot.is_first(self.me.node) && self.listed_without_cluster().len() == ballot.majority()
+        {
             self.retry_timer.set(now);
         }
     }
 
-    /// Handles the request of a listed node to found the cluster. `list` is the digest of that node's list. Returns
-    /// whether the caller must write a promise, with `write_promise`.
+    /// Handles the request of a listed node to found the cluster. Returns whether the caller must write a promise,
+    /// with `write_promise`.
     #[must_use]
-    pub fn on_found(&mut self, from: NodeId, round: u64, list: u64, out: &mut Outbox) -> bool {
+    pub fn on_request_to_found(
+        &mut self,
+        from: NodeId,
+        round: u64,
+        list_digest: u64,
+        out: &mut Outbox,
+    ) -> bool {
         if self.layout.is_some() || self.knows_cluster() {
             return false; // There is a cluster to join. The other node asks to join it, too.
         }
 
         let ballot = &mut self.joining.ballot;
-        if !ballot.nodes.is_empty() && ballot.digest() != list {
+        if !ballot.nodes.is_empty() && ballot.digest() != list_digest {
             let refusal = ClusterMessage::JoinRefused(JoinConflict::DifferentFounders.into());
-            out.send(from, None, LogPosition::START, refusal);
+            out.send_without_sync(from, refusal);
             return false;
         }
 
@@ -329,16 +341,16 @@ impl Cluster {
         let is_already_written = ballot.promise == Some(requested) && ballot.promise_at.is_some();
         // Of two nodes that ask at the same time, the one with the smaller id goes on.
         let has_precedence =
-            ballot.promise.is_none() && ballot.asking.is_some() && self.me.node < from;
+            ballot.promise.is_none() && ballot.own_round.is_some() && self.me.node < from;
         if is_bound_to_other || is_already_written || has_precedence {
             return false;
         }
 
         // This node gives way, so the promises that it has collected will never count.
-        if let Some(abandoned) = ballot.asking.take() {
+        if let Some(abandoned) = ballot.own_round.take() {
             for &node in &abandoned.promised {
                 let release = ClusterMessage::Released { round: abandoned.number };
-                out.send(node, None, LogPosition::START, release);
+                out.send_without_sync(node, release);
             }
         }
         ballot.promise = Some(requested);
@@ -352,7 +364,7 @@ impl Cluster {
             return; // This node has a cluster by now, and admits the other one when it asks.
         }
         let ballot = &mut self.joining.ballot;
-        match &mut ballot.asking {
+        match &mut ballot.own_round {
             Some(current) if current.number == round => {
                 current.promised.insert(from);
                 if ballot.is_won() {
@@ -360,7 +372,7 @@ impl Cluster {
                     self.retry_timer.set(now);
                 }
             }
-            _ => out.send(from, None, LogPosition::START, ClusterMessage::Released { round }),
+            _ => out.send_without_sync(from, ClusterMessage::Released { round }),
         }
     }
 
@@ -379,7 +391,7 @@ impl Cluster {
 
     /// Continues with the promise that was found in the data folder. It and the layout are durable once the log is
     /// durable up to `at`.
-    pub fn resume(&mut self, promise: Option<Promise>, at: LogPosition) {
+    pub fn resume_promise(&mut self, promise: Option<Promise>, at: LogPosition) {
         let ballot = &mut self.joining.ballot;
         ballot.promise = promise;
         ballot.promise_at = promise.is_some().then_some(at);
@@ -399,7 +411,7 @@ impl Cluster {
         let Ok(at) = store.apply_always(&batch, disk) else { return };
         if let Some(Promise { founder, round }) = ballot.promise {
             ballot.promise_at = Some(at);
-            out.send(founder, None, at, ClusterMessage::Promised { round });
+            out.send_after(founder, at, ClusterMessage::Promised { round });
         }
     }
 
@@ -407,21 +419,21 @@ impl Cluster {
     #[must_use]
     pub fn founded_instead_of(&self) -> Option<NodeId> {
         let first = self.joining.ballot.listed_ids().next()?;
-        let founded = self.membership().is_some_and(|layout| layout.founder == self.me.node);
+        let founded = self.layout_as_member().is_some_and(|layout| layout.founder == self.me.node);
         (founded && first != self.me.node).then_some(first)
     }
 
     /// Invites the nodes that wait for the cluster which this one has just founded, so that they need
     /// not ask.
-    pub(super) fn invite_all(&self, out: &mut Outbox) {
+    pub(super) fn invite_after_founding(&self, out: &mut Outbox) {
         let is_new = self
-            .membership()
+            .layout_as_member()
             .is_some_and(|layout| layout.founder == self.me.node && layout.members.len() == 1);
         if !is_new {
             return;
         }
         for (&node, _) in self.linked.iter().filter(|(_, peer)| peer.cluster.is_none()) {
-            out.send(node, None, self.layout_at, ClusterMessage::Invite { size: self.size() });
+            out.send_after(node, self.layout_at, ClusterMessage::Invite { size: self.size() });
         }
     }
 }

@@ -23,7 +23,7 @@ use crate::io::outbox::Outbox;
 use crate::model::auth::Auth;
 use crate::model::error::{Conflict, JoinConflict, RequestError};
 use crate::model::event::EventKind;
-use crate::model::id::{ClusterId, Epoch, Generation, LogPosition, NodeId};
+use crate::model::id::{ClusterId, Epoch, Generation, NodeId};
 use crate::model::message::Hello;
 use crate::model::message::cluster::{ClusterMessage, ClusterSize};
 use crate::model::ring::layout::{Layout, Member};
@@ -53,9 +53,9 @@ pub(super) struct Joining {
     /// Present if the node's store was loaded from a backup.
     restored: Option<Restored>,
     /// The last layout that the node knew, if its folder was renewed.
-    pub(super) former: Option<Box<Layout>>,
+    pub(super) former_layout: Option<Box<Layout>>,
     /// When the node started.
-    pub(super) opened: Mono,
+    pub(super) started_at: Mono,
     /// A node that has answered and belongs to a cluster. There is thus a cluster to join, and none to found.
     pub(super) known_member: Option<NodeId>,
     /// Whether a member has refused a link because this node does not answer at its address.
@@ -69,12 +69,12 @@ pub(super) struct Joining {
 }
 
 impl Joining {
-    pub(super) fn new(opened: Mono, founding: &Founding, entropy: u64) -> Self {
+    pub(super) fn new(started_at: Mono, founding: &Founding, entropy: u64) -> Self {
         Self {
             founding: founding.clone(),
             restored: None,
-            former: None,
-            opened,
+            former_layout: None,
+            started_at,
             known_member: None,
             is_unreached: false,
             ballot: Ballot::new(founding, entropy),
@@ -93,7 +93,7 @@ impl Joining {
     }
 
     pub(super) fn on_joined(&mut self) {
-        self.former = None;
+        self.former_layout = None;
         self.merging = None;
         self.refusal = None;
     }
@@ -101,14 +101,14 @@ impl Joining {
 
 /// A node without a cluster: founding one, or asking to be admitted.
 impl Cluster {
-    /// Makes a node whose folder was renewed wait for the cluster of its `former` layout, however it was started.
+    /// Makes a node whose folder was renewed wait for the cluster of its former layout, however it was started.
     #[must_use]
-    pub fn after_renewal(mut self, former: Option<Layout>) -> Self {
-        if let Some(former) = former {
+    pub fn after_renewal(mut self, former_layout: Option<Layout>) -> Self {
+        if let Some(former_layout) = former_layout {
             // A node that rejoins never founds a cluster, so it needs no random numbers for that.
             let entropy = 0;
-            self.joining = Joining::new(self.joining.opened, &Founding::Rejoin, entropy);
-            self.joining.former = Some(Box::new(former));
+            self.joining = Joining::new(self.joining.started_at, &Founding::Rejoin, entropy);
+            self.joining.former_layout = Some(Box::new(former_layout));
         }
         self
     }
@@ -122,7 +122,7 @@ impl Cluster {
     /// The layout that says whom this node should keep links to.
     #[must_use]
     pub fn layout_to_dial(&self) -> Option<&Layout> {
-        self.membership().or(self.joining.former.as_deref())
+        self.layout_as_member().or(self.joining.former_layout.as_deref())
     }
 
     /// Makes this node found a cluster like that of the backup in its store, however it was started.
@@ -150,10 +150,12 @@ impl Cluster {
         }
 
         // One of several listed nodes may found the cluster only once the others have promised to leave that to it.
-        if self.joining.founding == Founding::Alone || self.seek_promises(now.mono, out) {
+        let may_found =
+            self.joining.founding == Founding::Alone || self.seek_promises(now.mono, out);
+        if may_found {
             let layout = self.first_layout(entropy, replicas);
             out.event(EventKind::Founded(layout.cluster));
-            return Some(Adoption { layout, switched: true });
+            return Some(Adoption::entering_cluster(layout));
         }
 
         for &node in self.linked.keys() {
@@ -225,15 +227,15 @@ impl Cluster {
             )
     }
 
-    /// Handles a refusal to admit this node. `theirs` is the cluster of the node that has refused.
+    /// Handles a refusal to admit this node. `their_cluster` is the cluster of the node that has refused.
     pub fn on_join_refused(
         &mut self,
         from: NodeId,
-        theirs: Option<ClusterId>,
+        their_cluster: Option<ClusterId>,
         reason: RequestError,
         out: &mut Outbox,
     ) {
-        if theirs.is_some() {
+        if their_cluster.is_some() {
             self.joining.known_member = Some(from);
         }
         if reason.is_retryable() {
@@ -252,26 +254,26 @@ impl Cluster {
 
     /// Asks a linked node to admit this one. A node with a renewed folder asks no member of a foreign cluster.
     pub(super) fn ask_to_join(&self, node: NodeId, out: &mut Outbox) {
-        let theirs = self.linked.get(&node).and_then(|peer| peer.cluster);
-        if let Some(former) = &self.joining.former
-            && theirs != Some(former.cluster)
+        let their_cluster = self.linked.get(&node).and_then(|peer| peer.cluster);
+        if let Some(former_layout) = &self.joining.former_layout
+            && their_cluster != Some(former_layout.cluster)
         {
             // The peer is in no cluster, or in a foreign one. The former layout shows it that this node's cluster
             // exists, so that nodes with empty folders do not found another.
-            out.send(node, None, LogPosition::START, ClusterMessage::Adopt(former.clone()));
-            let is_in_foreign_cluster = theirs.is_some();
+            out.send_without_sync(node, ClusterMessage::Adopt(former_layout.clone()));
+            let is_in_foreign_cluster = their_cluster.is_some();
             if is_in_foreign_cluster {
                 return;
             }
         }
 
         let join = ClusterMessage::Join { who: self.me.clone(), size: self.size() };
-        out.send(node, None, LogPosition::START, join);
+        out.send_without_sync(node, join);
     }
 
     /// What another node needs to know of this node's cluster to decide on a join or a merge.
     pub(super) fn size(&self) -> ClusterSize {
-        let members = self.membership().map_or(0, |layout| layout.members.len() as u64);
+        let members = self.layout_as_member().map_or(0, |layout| layout.members.len() as u64);
         // A node that was removed still has the keys that its users protected.
         let has_users = self.layout.as_ref().is_some_and(|layout| !layout.auth.users.is_empty());
         ClusterSize { members, partitions: self.partitions, holds_keys: self.holds_keys, has_users }

@@ -74,49 +74,49 @@ struct Refusal {
 impl Namesakes {
     /// Whether a node with this id, incarnation and address is a namesake, and so must not take the place of the member
     /// with its name. That is so if it has another data folder, and either another address or a final refusal.
-    pub(super) fn includes(
+    pub(super) fn is_namesake(
         &self,
         layout: &Layout,
         node: NodeId,
         incarnation: Incarnation,
         address: &str,
     ) -> bool {
-        let was_refused = |refusal: &Refusal| {
-            let is_void = refusal.member(layout).is_none();
+        let is_refused_for_good = |refusal: &Refusal| {
+            let is_void = refusal.unchanged_member(layout).is_none();
             refusal.is_final && refusal.is_of(node, incarnation, address) && !is_void
         };
         layout.members.get(&node).is_some_and(|member| {
             member.incarnation != incarnation
-                && (member.address != address || self.refusals.iter().any(was_refused))
+                && (member.address != address || self.refusals.iter().any(is_refused_for_good))
                 && !is_injected(Bug::NamesakeAdmitted)
         })
     }
 
-    /// Checks the claim of a node, if it makes one. `found` is the node that has answered at the claimed address.
+    /// Checks the claim of a node, if it makes one. `at_address` is the node that has answered at the claimed address.
     pub(super) fn check_claim(
         &mut self,
         now: Mono,
         layout: &Layout,
         who: &Hello,
-        found: Option<Replica>,
+        at_address: Option<Replica>,
     ) -> Result<(), BadClaim> {
-        let is_proven = found == Some(who.replica());
+        let is_proven = at_address == Some(who.replica());
         if !claims_place(layout, who) || is_proven {
             return Ok(());
         }
 
-        // `found` is not the claimant. If it has the claimant's name all the same, then it has another data folder, so
-        // two machines use that name.
-        let has_other_answered = found.is_some_and(|replica| replica.node == who.node);
+        // `at_address` is not the claimant. If it has the claimant's name all the same, then it has another data
+        // folder, so two machines use that name.
+        let has_other_answered = at_address.is_some_and(|replica| replica.node == who.node);
         // An earlier final refusal stays final, although `remember` replaces its record.
         let is_final =
-            has_other_answered || self.includes(layout, who.node, who.incarnation, &who.address);
+            has_other_answered || self.is_namesake(layout, who.node, who.incarnation, &who.address);
         self.remember(now, layout, who, is_final);
         Err(if is_final { BadClaim::Disproven } else { BadClaim::Unproven })
     }
 
     /// Remembers a final refusal of a node, if it has the name of a member.
-    pub(super) fn note(&mut self, now: Mono, layout: &Layout, who: &Hello) {
+    pub(super) fn refuse_for_good(&mut self, now: Mono, layout: &Layout, who: &Hello) {
         let is_final = true;
         self.remember(now, layout, who, is_final);
     }
@@ -145,14 +145,14 @@ impl Namesakes {
     }
 
     /// The names of the members whose namesakes were refused lately, each with the address of the latest one.
-    pub(super) fn recent(&self, now: Mono, layout: &Layout) -> BTreeMap<String, String> {
-        let mut recent = BTreeMap::new();
+    pub(super) fn recently_refused(&self, now: Mono, layout: &Layout) -> BTreeMap<String, String> {
+        let mut addresses = BTreeMap::new();
         for refusal in self.refusals.iter().filter(|refusal| now < refusal.at + REPORTED_FOR) {
-            if let Some(member) = refusal.member(layout) {
-                recent.insert(member.name.clone(), refusal.address.clone());
+            if let Some(member) = refusal.unchanged_member(layout) {
+                addresses.insert(member.name.clone(), refusal.address.clone());
             }
         }
-        recent
+        addresses
     }
 }
 
@@ -163,7 +163,7 @@ impl Refusal {
 
     /// The member whose name the refused node had. `None` if that member is gone, or has another folder or address by
     /// now, so that the refusal is void.
-    fn member<'a>(&self, layout: &'a Layout) -> Option<&'a Member> {
+    fn unchanged_member<'a>(&self, layout: &'a Layout) -> Option<&'a Member> {
         let member = layout.members.get(&self.node)?;
         let is_unchanged =
             member.incarnation == self.member_incarnation && member.address == self.member_address;
@@ -216,11 +216,11 @@ mod tests {
         // elsewhere.
         let are_refused = |namesakes: &Namesakes, layout: &Layout| {
             [(1, "b:1"), (2, "a:1"), (3, "a:1"), (2, "b:1")].map(|(incarnation, address)| {
-                namesakes.includes(layout, layout.founder, Incarnation(incarnation), address)
+                namesakes.is_namesake(layout, layout.founder, Incarnation(incarnation), address)
             })
         };
         assert_eq!(are_refused(&namesakes, &layout), [false, false, false, true]);
-        namesakes.note(Mono(0), &layout, &hello(2, "a:1"));
+        namesakes.refuse_for_good(Mono(0), &layout, &hello(2, "a:1"));
         assert_eq!(are_refused(&namesakes, &layout), [false, true, false, true]);
         let replaced = cluster_of(hello(4, "a:1"));
         assert_eq!(are_refused(&namesakes, &replaced), [true, false, false, true]);
@@ -230,10 +230,11 @@ mod tests {
     fn a_namesake_is_reported_for_a_while_and_few_are_remembered() {
         let layout = cluster_of(hello(1, "a:1"));
         let mut namesakes = Namesakes::default();
-        (1..200).for_each(|number| namesakes.note(Mono(0), &layout, &hello(number, "b:1")));
+        (1..200)
+            .for_each(|number| namesakes.refuse_for_good(Mono(0), &layout, &hello(number, "b:1")));
         assert_eq!(namesakes.refusals.len(), REMEMBERED_MAX);
-        assert_eq!(namesakes.recent(Mono(1), &layout)["n1"], "b:1");
-        assert!(namesakes.recent(Mono(0) + REPORTED_FOR, &layout).is_empty());
-        assert!(namesakes.recent(Mono(1), &cluster_of(hello(7, "b:1"))).is_empty());
+        assert_eq!(namesakes.recently_refused(Mono(1), &layout)["n1"], "b:1");
+        assert!(namesakes.recently_refused(Mono(0) + REPORTED_FOR, &layout).is_empty());
+        assert!(namesakes.recently_refused(Mono(1), &cluster_of(hello(7, "b:1"))).is_empty());
     }
 }

@@ -5,7 +5,9 @@
 //! when its change is done. If its time runs out first, it learns whether the change is at least in force.
 //!
 //! `Cluster` calls [`PendingChanges::answer_fulfilled`] with each new layout, and repeats and expires changes with its
-//! timer. The *electorate* is the committed set of voters of the metadata group.
+//! timer. One change, switching authentication on, also waits for all members: see [`enable_auth`].
+
+mod enable_auth;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -15,20 +17,13 @@ use crate::io::outbox::Outbox;
 use crate::model::auth::AuthChange;
 use crate::model::error::Unknown;
 use crate::model::id::{Epoch, Incarnation, LogPosition, NodeId, RequestId};
-use crate::model::message::Hello;
-use crate::model::message::cluster::{ClusterCommand, ClusterMessage};
+use crate::model::message::cluster::ClusterCommand;
 use crate::model::message::raft::Membership;
 use crate::model::release::ClusterVersion;
 use crate::model::request::Reply;
 use crate::model::request::admin::LostShard;
 use crate::model::ring::layout::{Layout, Stage};
 use crate::model::time::Mono;
-
-/// The change that switches authentication on.
-///
-/// A member that has missed this change goes on serving clients without any check. So the client is answered only when
-/// every member has announced the epoch of a layout that contains the change.
-const ENABLE_AUTH: PendingChange = PendingChange::Auth(AuthChange::Enabled(true));
 
 /// The change that a client waits for. Each variant describes the state that fulfils it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,7 +56,7 @@ pub enum PendingChange {
 }
 
 impl PendingChange {
-    fn reply(&self) -> Reply {
+    fn reply_when_done(&self) -> Reply {
         match self {
             Self::Recover { lost, .. } => Reply::LostShards(lost.clone()),
             _ => Reply::Done,
@@ -106,7 +101,7 @@ impl PendingChange {
     }
 
     /// Whether a change that is in force has also been completed.
-    fn is_done(&self, layout: &Layout, me: NodeId, electorate: &Membership) -> bool {
+    fn is_done(&self, layout: &Layout, me: NodeId, metadata_membership: &Membership) -> bool {
         match self {
             // A merge is done once reads find the keys that either node had stored before. They do when the partitions
             // have been copied to their new owners.
@@ -116,7 +111,8 @@ impl PendingChange {
             // A member that is not removed by force must be gone, with its data moved and its vote taken away. If this
             // node removes itself, it no longer learns who votes, so it does not wait to lose its own vote.
             &Self::Remove { node, force, .. } => {
-                let is_unneeded = layout.is_settled() && (node == me || !votes(electorate, node));
+                let is_unneeded =
+                    layout.is_settled() && (node == me || !votes(metadata_membership, node));
                 force || (!layout.members.contains_key(&node) && is_unneeded)
             }
             Self::Replicas(_) => layout.is_settled(),
@@ -140,21 +136,25 @@ pub(super) struct PendingChanges {
     me: NodeId,
     waiting: BTreeMap<RequestId, Waiting>,
     /// The waiting changes that are in force, each with the epoch of the first layout that contained it.
-    in_force: BTreeMap<RequestId, Epoch>,
-    /// The epochs that members have announced while a client waited for [`ENABLE_AUTH`]. A member *announces* the epoch
-    /// of the layout that it has on disk.
-    announced: BTreeMap<NodeId, Epoch>,
+    in_force_since: BTreeMap<RequestId, Epoch>,
+    /// The epochs of the other members' layouts, as far as [`enable_auth`] has needed them.
+    member_epochs: BTreeMap<NodeId, Epoch>,
 }
 
 impl PendingChanges {
     pub(super) fn new(me: NodeId) -> Self {
-        Self { me, waiting: BTreeMap::new(), in_force: BTreeMap::new(), announced: BTreeMap::new() }
+        Self {
+            me,
+            waiting: BTreeMap::new(),
+            in_force_since: BTreeMap::new(),
+            member_epochs: BTreeMap::new(),
+        }
     }
 
     pub(super) fn insert(&mut self, now: Mono, id: RequestId, change: PendingChange) {
-        // The announcements were collected for clients that no longer wait.
+        // These epochs were collected for clients that no longer wait.
         if self.waiting.is_empty() {
-            self.announced.clear();
+            self.member_epochs.clear();
         }
         self.waiting.insert(id, Waiting { change, deadline: now + CHANGE_TIMEOUT });
     }
@@ -180,55 +180,9 @@ impl PendingChanges {
     /// The commands to propose again: those of the changes that are not in force yet.
     pub(super) fn commands(&self, layout: Option<&Layout>) -> Vec<ClusterCommand> {
         let changes = self.waiting.values().map(|waiting| &waiting.change);
-        let open = changes
+        let not_in_force = changes
             .filter(|change| layout.is_none_or(|layout| !change.is_in_force(layout, self.me)));
-        open.filter_map(PendingChange::command).collect()
-    }
-
-    /// Notes the epoch that a member has announced. Returns true if that is news, and a client waits for `ENABLE_AUTH`.
-    pub(super) fn on_epoch(&mut self, member: NodeId, epoch: Epoch) -> bool {
-        if !self.contains(&ENABLE_AUTH) {
-            return false;
-        }
-        let previous = self.announced.insert(member, epoch);
-        previous != Some(epoch)
-    }
-
-    /// Sends the layout to the members that have yet to announce an epoch with [`ENABLE_AUTH`]. If such a member has no
-    /// link, or the time is up, the client gets an error that names the member.
-    pub(super) fn spread_enabled_auth(
-        &mut self,
-        now: Mono,
-        layout: &Layout,
-        linked: &BTreeMap<NodeId, Hello>,
-        at: LogPosition,
-        out: &mut Outbox,
-    ) {
-        for (id, since) in &self.in_force {
-            let Some(waiting) = self.waiting.get(id) else { continue };
-            if waiting.change != ENABLE_AUTH {
-                continue;
-            }
-
-            let is_late = |node: &NodeId| waiting.deadline <= now || !linked.contains_key(node);
-            let unconfirmed = self.members_before(*since, layout);
-            if let Some(late) = unconfirmed.iter().copied().find(is_late) {
-                let error = Unknown::StillOpen { member: layout.name_of(late).into() };
-                out.reply(*id, at, Err(error.into()));
-                self.waiting.remove(id);
-                continue;
-            }
-
-            for node in unconfirmed {
-                out.send(node, None, at, ClusterMessage::Adopt(layout.clone().into()));
-            }
-        }
-    }
-
-    /// The other members that have not announced this epoch or a later one, including those that have announced none.
-    fn members_before(&self, epoch: Epoch, layout: &Layout) -> Vec<NodeId> {
-        let lags = |node: &NodeId| *node != self.me && self.announced.get(node) < Some(&epoch);
-        layout.members.keys().copied().filter(lags).collect()
+        not_in_force.filter_map(PendingChange::command).collect()
     }
 
     /// Answers the changes that have taken too long.
@@ -253,7 +207,7 @@ impl PendingChanges {
     pub(super) fn answer_fulfilled(
         &mut self,
         layout: &Layout,
-        electorate: &Membership,
+        metadata_membership: &Membership,
         at: LogPosition,
         out: &mut Outbox,
     ) {
@@ -261,22 +215,21 @@ impl PendingChanges {
         let mut answers = Vec::new();
         for (&id, Waiting { change, .. }) in &self.waiting {
             // The epoch of the first layout with this change. If no earlier layout had it, that can only be this one.
-            let since = self.in_force.get(&id).copied().unwrap_or(layout.epoch);
-            let awaits_members =
-                *change == ENABLE_AUTH && !self.members_before(since, layout).is_empty();
+            let since = self.in_force_since.get(&id).copied().unwrap_or(layout.epoch);
+            let awaits_members = self.awaits_members(change, since, layout);
             if change.is_in_force(layout, self.me) {
-                if change.is_done(layout, self.me, electorate) && !awaits_members {
-                    answers.push((id, Ok(change.reply())));
+                if change.is_done(layout, self.me, metadata_membership) && !awaits_members {
+                    answers.push((id, Ok(change.reply_when_done())));
                 } else {
                     still_in_force.insert(id, since);
                 }
-            } else if self.in_force.contains_key(&id) {
+            } else if self.in_force_since.contains_key(&id) {
                 // The change was in force, but a later one has undone it. If it were proposed again, the two could undo
                 // each other again and again.
                 answers.push((id, Err(Unknown::Superseded.into())));
             }
         }
-        self.in_force = still_in_force;
+        self.in_force_since = still_in_force;
 
         for (id, answer) in answers {
             self.waiting.remove(&id);
@@ -285,7 +238,7 @@ impl PendingChanges {
     }
 
     /// Answers changes of users and roles that have become impossible because of later ones by others.
-    pub(super) fn refuse_auth_changes(
+    pub(super) fn refuse_impossible_auth_changes(
         &mut self,
         layout: &Layout,
         at: LogPosition,
@@ -309,7 +262,7 @@ impl PendingChanges {
 
 /// Whether a node votes in the metadata group, according to the committed membership. While the voters are being
 /// changed, the `outgoing` ones still vote.
-pub(super) fn votes(electorate: &Membership, node: NodeId) -> bool {
-    let Membership { voters, outgoing, .. } = electorate;
+pub(super) fn votes(metadata_membership: &Membership, node: NodeId) -> bool {
+    let Membership { voters, outgoing, .. } = metadata_membership;
     voters.iter().chain(outgoing).any(|voter| voter.node == node)
 }

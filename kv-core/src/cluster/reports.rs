@@ -5,7 +5,7 @@
 //! - This member has done its part of a *stage* of a move of partitions.
 //! - A shard of `strong` that this member leads has *settled* on its assigned voters.
 //! - A leaving member is *drained*: nothing needs it any more. Only the leader of the metadata group says that.
-//! - This member was started with other options than the layout contains.
+//! - This member's *entry* in the layout is outdated: it was started with another address, weight, zone or release.
 //!
 //! Any report may be lost, so the retry timer of `Cluster` repeats each one until the layout shows its effect.
 
@@ -62,8 +62,8 @@ impl Cluster {
         self.reports.finished_stage = Some(since);
         self.update_retry_timer(now.mono);
         // In a small cluster the delay is zero, and the report leaves at once. Otherwise the retry timer sends it.
-        self.delay_report(now.mono);
-        self.report_done(now.mono, out);
+        self.delay_stage_report(now.mono);
+        self.report_finished_stage(now.mono, out);
     }
 
     /// Reports that a shard led by this node has reached the placement decided in epoch `since`.
@@ -73,19 +73,21 @@ impl Cluster {
             return; // The shard was reported before, and the retry timer repeats that.
         }
         self.update_retry_timer(now.mono);
-        self.report_settled(out);
+        self.report_settled_shards(out);
     }
 
     /// As the leader, completes the removal of members that are no longer needed: their keys and shards
     /// have moved elsewhere, and they no longer vote in the metadata group.
-    pub(super) fn release_drained(&mut self, out: &mut Outbox) {
-        let leads = self.leader == Some(self.me.node) && !self.electorate.voters.is_empty();
+    pub(super) fn remove_drained_members(&mut self, out: &mut Outbox) {
+        let leads = self.leader == Some(self.me.node);
+        // Until the voters are known, every leaving member would seem to have lost its vote.
+        let knows_voters = !self.metadata_membership.voters.is_empty();
         let Some(layout) = &self.layout else { return };
-        if !leads || !layout.is_settled() {
+        if !leads || !knows_voters || !layout.is_settled() {
             return;
         }
 
-        let is_voter = |node: NodeId| super::pending::votes(&self.electorate, node);
+        let is_voter = |node: NodeId| super::pending::votes(&self.metadata_membership, node);
         let drained: Vec<NodeId> = layout.leaving().filter(|node| !is_voter(*node)).collect();
         for node in drained {
             // A refused proposal is repeated.
@@ -94,7 +96,7 @@ impl Cluster {
     }
 
     /// Reports the shards that have reached their placement, unless the layout already says so.
-    pub(super) fn report_settled(&mut self, out: &mut Outbox) {
+    pub(super) fn report_settled_shards(&mut self, out: &mut Outbox) {
         let Some(layout) = &self.layout else { return };
         let needs_report = |shard: &ShardId, since: &mut Epoch| {
             let listed = layout.shards.get(shard.0 as usize);
@@ -110,7 +112,7 @@ impl Cluster {
     }
 
     /// Reports that this node has done its part of a stage, unless the layout already says so.
-    pub(super) fn report_done(&mut self, now: Mono, out: &mut Outbox) {
+    pub(super) fn report_finished_stage(&mut self, now: Mono, out: &mut Outbox) {
         let moving = self.layout.as_ref().and_then(|layout| layout.moving.as_ref());
         let Some(moving) = moving else { return };
         let since = moving.since;
@@ -118,7 +120,7 @@ impl Cluster {
         let is_unreported =
             self.reports.finished_stage == Some(since) && !moving.done.contains(&self.me.node);
         if is_unreported && self.reports.stage_report_at <= now {
-            self.delay_report(now);
+            self.delay_stage_report(now);
             let command = ClusterCommand::MoveDone { node: self.me.node, since };
             // If the leader cannot be reached, the report is repeated until the stage is over.
             let _ = self.propose(command, out);
@@ -126,9 +128,10 @@ impl Cluster {
     }
 
     /// Makes a member of a large cluster wait before its next report; see [`REPORT_DELAY_PER_MEMBER`].
-    fn delay_report(&mut self, now: Mono) {
-        let large = self.layout.as_ref().filter(|layout| layout.is_large(&Settings::default()));
-        let delay = match large {
+    fn delay_stage_report(&mut self, now: Mono) {
+        let layout_if_large =
+            self.layout.as_ref().filter(|layout| layout.is_large(&Settings::default()));
+        let delay = match layout_if_large {
             Some(layout) => Micros(layout.members.len() as u64 * REPORT_DELAY_PER_MEMBER.0),
             None => Micros(0),
         };
@@ -136,7 +139,7 @@ impl Cluster {
     }
 
     /// Whether this member was started with another address, weight, zone or release than the layout contains.
-    pub(super) fn has_new_options(&self, layout: &Layout) -> bool {
+    pub(super) fn has_outdated_entry(&self, layout: &Layout) -> bool {
         let Hello { node, address, placement, release, .. } = &self.me;
         layout.members.get(node).is_some_and(|member| {
             member.address != *address
@@ -146,8 +149,8 @@ impl Cluster {
     }
 
     /// Reports how this member was started, until the layout says so.
-    pub(super) fn report_own_options(&mut self, out: &mut Outbox) {
-        if self.membership().is_some_and(|layout| self.has_new_options(layout)) {
+    pub(super) fn update_own_entry(&mut self, out: &mut Outbox) {
+        if self.layout_as_member().is_some_and(|layout| self.has_outdated_entry(layout)) {
             let Hello { node, address, placement, release, .. } = self.me.clone();
             // A refused proposal is repeated.
             let _ = self

@@ -16,11 +16,14 @@ use crate::model::id::{Epoch, NodeId, ShardId};
 use crate::model::ring::layout::{Layout, Shard};
 use crate::model::ring::spread;
 
+/// Costs are fixed-point numbers with this many bits after the point, so that an integer division keeps the fraction.
+const COST_FRACTION_BITS: u32 = 16;
+
 /// Brings each shard one step closer to its best placement. `before` is the layout before the current command.
 /// Returns whether any shard must move.
 pub(super) fn place(layout: &mut Layout, before: &Layout) -> bool {
     let members: BTreeSet<NodeId> = layout.staying().collect();
-    let wanted = usize::try_from(layout.replicas).unwrap_or(usize::MAX).min(members.len());
+    let wanted_count = usize::try_from(layout.replicas).unwrap_or(usize::MAX).min(members.len());
 
     // Drop the replicas of members that leave, and count those of the others.
     let mut shards = layout.shards.clone();
@@ -31,7 +34,7 @@ pub(super) fn place(layout: &mut Layout, before: &Layout) -> bool {
     }
 
     for (id, shard) in (0..).map(ShardId).zip(&mut shards) {
-        let has_wrong_count = shard.replicas.len() != wanted;
+        let has_wrong_count = shard.replicas.len() != wanted_count;
         // `replicas_of` names each member with its data folder. A member that has just returned with another folder
         // must get the data first, so its shard is not improved now.
         let has_same_folders = layout.replicas_of(id) == before.replicas_of(id);
@@ -39,9 +42,9 @@ pub(super) fn place(layout: &mut Layout, before: &Layout) -> bool {
             // The shard's own replicas do not count as load while its members are chosen.
             loads.remove(&shard.replicas);
             shard.replicas = if has_wrong_count {
-                loads.corrected(shard, wanted)
+                loads.with_corrected_count(shard, wanted_count)
             } else {
-                loads.improved(shard)
+                loads.after_best_exchange(shard)
             };
             loads.add(&shard.replicas);
         }
@@ -49,20 +52,20 @@ pub(super) fn place(layout: &mut Layout, before: &Layout) -> bool {
     layout.shards = shards;
 
     // A shard with other members or other data folders than before begins to move in the next epoch.
-    let mut moves = false;
+    let mut has_any_moved = false;
     for number in 0..layout.shards.len() {
         let id = ShardId(number as u32);
         if layout.replicas_of(id) != before.replicas_of(id) {
             let shard = &mut layout.shards[number];
             shard.since = Epoch(before.epoch.0 + 1);
             shard.settled = false;
-            moves = true;
+            has_any_moved = true;
         }
     }
-    moves
+    has_any_moved
 }
 
-/// How many replicas each member that stays has.
+/// The *load* of each member that stays: how many replicas it has.
 struct Loads<'a> {
     layout: &'a Layout,
     replicas: BTreeMap<NodeId, u64>,
@@ -82,14 +85,13 @@ impl Loads<'_> {
     }
 
     /// The cost of giving a member one more replica: (2 × replicas + 1) / weight. Always choosing the lowest cost
-    /// divides the replicas in proportion to the weights (the Sainte-Laguë method). The shift keeps the fraction
-    /// through the integer division.
+    /// divides the replicas in proportion to the weights (the Sainte-Laguë method).
     ///
     /// For example, a member of weight 1 costs 1, 3, 5 and so on, and one of weight 2 costs 0.5, 1.5, 2.5. So the
     /// second member gets about twice as many replicas.
     fn cost(&self, node: NodeId) -> u64 {
         let replicas = self.replicas.get(&node).copied().unwrap_or_default();
-        ((2 * replicas + 1) << 16) / self.layout.weight(node)
+        ((2 * replicas + 1) << COST_FRACTION_BITS) / self.layout.weight(node)
     }
 
     /// The number of pairs of these nodes that share a zone.
@@ -104,7 +106,7 @@ impl Loads<'_> {
     }
 
     /// The replicas of a shard with their number corrected. As many of the current ones as possible stay.
-    fn corrected(&self, shard: &Shard, count: usize) -> BTreeSet<NodeId> {
+    fn with_corrected_count(&self, shard: &Shard, count: usize) -> BTreeSet<NodeId> {
         // The current replicas come first, and then the cheapest members.
         let mut members: Vec<NodeId> = self.replicas.keys().copied().collect();
         members.sort_by_key(|node| (!shard.replicas.contains(node), self.cost(*node), *node));
@@ -118,15 +120,15 @@ impl Loads<'_> {
         let left_out: Vec<_> = shard.replicas.iter().filter(|node| !order.contains(node)).collect();
         order.extend(left_out);
 
-        // Current replicas come before all others, so none is given up for a better member here. `improved` does that
-        // later, one at a time.
+        // Current replicas come before all others, so none is given up for a better member here. `after_best_exchange`
+        // does that later, one at a time.
         let (current, others): (Vec<NodeId>, Vec<NodeId>) =
             order.into_iter().partition(|node| shard.replicas.contains(node));
         current.into_iter().chain(others).take(count).collect()
     }
 
     /// The replicas of a shard after the best exchange of one of them, if any exchange helps.
-    fn improved(&self, shard: &Shard) -> BTreeSet<NodeId> {
+    fn after_best_exchange(&self, shard: &Shard) -> BTreeSet<NodeId> {
         // A lower rating is better, and zones count before weights.
         let rate = |nodes: &BTreeSet<NodeId>| {
             (self.zone_pairs(nodes), nodes.iter().map(|node| self.cost(*node)).sum::<u64>())

@@ -157,6 +157,16 @@ impl Outbox {
         self.queue(after, self.wrap(to, message));
     }
 
+    /// Like [`Self::send`], for a message that concerns no partition.
+    pub fn send_after(&mut self, to: NodeId, after: LogPosition, message: impl Into<Message>) {
+        self.send(to, None, after, message);
+    }
+
+    /// Like [`Self::send`], for a message that concerns no partition and depends on no write.
+    pub fn send_without_sync(&mut self, to: NodeId, message: impl Into<Message>) {
+        self.send_after(to, LogPosition::START, message);
+    }
+
     /// Sends a message once the log is durable up to `after`, even if that overtakes earlier messages. For protocols
     /// that tolerate messages out of order.
     pub fn send_unordered(&mut self, to: NodeId, after: LogPosition, message: impl Into<Message>) {
@@ -236,14 +246,19 @@ impl Outbox {
         }
     }
 
+    /// Answers a client without waiting for a sync.
+    pub fn reply_at_once(&mut self, id: RequestId, result: Result<Reply, RequestError>) {
+        self.reply(id, LogPosition::START, result);
+    }
+
     /// Answers a client with an error, at once.
     pub fn refuse(&mut self, id: RequestId, error: impl Into<RequestError>) {
-        self.reply(id, LogPosition::START, Err(error.into()));
+        self.reply_at_once(id, Err(error.into()));
     }
 
     /// Records an event.
     pub fn event(&mut self, kind: EventKind) {
-        self.count(&kind);
+        self.count_event(&kind);
         self.events += 1;
         let event = Event { id: EventId(self.events), at: self.now, cause: self.cause, kind };
         self.ready.push_back(Output::Event(event));
@@ -361,7 +376,7 @@ impl Outbox {
         self.counters.iter().map(|counter| (counter.name, counter.count)).collect()
     }
 
-    fn count(&mut self, kind: &EventKind) {
+    fn count_event(&mut self, kind: &EventKind) {
         // Comparing discriminants is cheap, and rules out almost all counters. But all events of Raft groups are the
         // one variant `EventKind::Raft`, with different names, so the name must match too.
         let variant = discriminant(kind);

@@ -18,7 +18,7 @@ use super::{SettingsInForce, StoreMaintenance, settings};
 use crate::cluster::{Cluster, PendingChange};
 use crate::io::outbox::Outbox;
 use crate::model::error::{Conflict, RequestError};
-use crate::model::id::{LogPosition, RequestId};
+use crate::model::id::RequestId;
 use crate::model::message::CorrelationId;
 use crate::model::request::admin::AdminRequest;
 use crate::model::request::export::ExportCursor;
@@ -39,7 +39,7 @@ pub(super) struct Admin {
     pub(super) surveys: Surveys,
     /// The last id of a request that an export or a survey has sent. Each start of the node counts from a very
     /// different number, so that a late answer from before a restart matches no new request.
-    last_id: CorrelationId,
+    last_correlation: CorrelationId,
 }
 
 /// The parts of the node that an operator's requests concern.
@@ -49,7 +49,7 @@ pub(super) struct Env<'a> {
     pub cluster: &'a mut Cluster,
     pub peers: &'a mut Peers,
     pub groups: &'a mut Groups,
-    pub checks: &'a mut Checks,
+    pub replica_checks: &'a mut Checks,
     pub strong: &'a Strong,
     pub maintenance: &'a mut StoreMaintenance,
     pub pins: &'a mut Pins,
@@ -66,8 +66,8 @@ impl Env<'_> {
 }
 
 impl Admin {
-    pub(super) fn new(last_id: CorrelationId) -> Self {
-        Self { exports: Exports::default(), surveys: Surveys::default(), last_id }
+    pub(super) fn new(last_correlation: CorrelationId) -> Self {
+        Self { exports: Exports::default(), surveys: Surveys::default(), last_correlation }
     }
 
     /// Handles an operator's request. If that returns an error, the caller must send it to the client.
@@ -77,9 +77,10 @@ impl Admin {
         id: RequestId,
         request: AdminRequest,
     ) -> Result<(), RequestError> {
-        let layout = env.cluster.membership();
+        let layout = env.cluster.layout_as_member();
         let reachable = env.peers.reachable();
-        let mut begin_survey = |env, purpose| self.surveys.begin(env, &mut self.last_id, purpose);
+        let mut begin_survey =
+            |env, purpose| self.surveys.begin(env, &mut self.last_correlation, purpose);
 
         match request {
             AdminRequest::Set { changes } => {
@@ -108,17 +109,17 @@ impl Admin {
             AdminRequest::ChangeAuth(change) => env.request_change(id, PendingChange::Auth(change)),
             // This request asks only to wait until the node's users are up to date. `Requests` has held it back until
             // then, so only the reply is left to send.
-            AdminRequest::CheckUsers(_) => env.out.reply(id, LogPosition::START, Ok(Reply::Done)),
+            AdminRequest::CheckUsers(_) => env.out.reply_at_once(id, Ok(Reply::Done)),
             AdminRequest::FinalizeUpgrade => {
                 let version = upgrade::version_to_finalize(env.cluster, reachable)?;
                 env.request_change(id, PendingChange::Version(version));
             }
             // No majority of the group's replicas has the same state, and the operator chooses that of this node.
             AdminRequest::TrustReplica(group) => {
-                if !env.checks.trust(group, env.groups, env.out) {
+                if !env.replica_checks.trust(group, env.groups, env.out) {
                     return Err(Conflict::NotDisputed { group }.into());
                 }
-                env.out.reply(id, LogPosition::START, Ok(Reply::Done));
+                env.out.reply_at_once(id, Ok(Reply::Done));
             }
             AdminRequest::Compact => env.maintenance.compact(id, env.store, env.disk),
         }
@@ -134,7 +135,7 @@ impl Admin {
         reply_limit: ReplyLimit,
         waits: &mut Waits,
     ) {
-        self.exports.read(env, &mut self.last_id, id, cursor, reply_limit, waits);
+        self.exports.read(env, &mut self.last_correlation, id, cursor, reply_limit, waits);
     }
 
     /// Forgets the request of a client that has left, so that it gets no answer. Its survey is dropped, but a change
@@ -150,7 +151,7 @@ impl Admin {
         self.exports.review(env);
         let must_finish_recovery = self.surveys.review(env);
         if must_finish_recovery {
-            self.surveys.begin(env, &mut self.last_id, Purpose::FinishRecovery);
+            self.surveys.begin(env, &mut self.last_correlation, Purpose::FinishRecovery);
         }
     }
 }

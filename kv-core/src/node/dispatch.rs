@@ -17,10 +17,10 @@ use crate::storage::disk::Disk;
 impl Node {
     /// Begins the work whose wait is over. Also begins a read of the metadata group if one is due, to confirm that this
     /// node has the latest users. Returns whether any work began.
-    pub(super) fn resume_waiting(&mut self, now: Now, disk: &mut dyn Disk) -> bool {
+    pub(super) fn resume_waiting_work(&mut self, now: Now, disk: &mut dyn Disk) -> bool {
         // If the users have become current, this wakes the work that waits for them. If they are no longer trusted,
         // this checks the open writes again.
-        self.requests.follow_users(now, &mut self.keyspaces, &mut self.out);
+        self.requests.follow_users_status(now, &mut self.keyspaces, &mut self.out);
         let mut has_begun = false;
         while !self.requests.is_idle()
             && let Some(ready) = self.with_requests(now, disk, Requests::next_ready)
@@ -28,15 +28,17 @@ impl Node {
             has_begun = true;
             match ready.work {
                 // The sender is not checked, because nodes outside the cluster may send these, for example to join it.
-                Work::Message { message: Message::Cluster(_), .. } => self.begin(now, ready, disk),
+                Work::Message { message: Message::Cluster(_), .. } => {
+                    self.begin_work(now, ready, disk)
+                }
                 // The sender may have been removed while its message waited. The message is then dropped.
                 Work::Message { cluster, sender, .. } if !self.check_sender(cluster, sender) => {}
-                _ => self.begin(now, ready, disk),
+                _ => self.begin_work(now, ready, disk),
             }
         }
 
         // The read that confirms the users. `settle_groups` reports its end to `Requests`.
-        if let Some(read) = self.requests.next_confirmation()
+        if let Some(read) = self.requests.begin_due_confirmation()
             && let Some(group) = self.groups.touch(METADATA)
         {
             group.read(now.mono, ReadId(read));
@@ -48,7 +50,7 @@ impl Node {
     ///
     /// Two kinds of work may still have to wait: work that does not name all its keys, such as an export, and work that
     /// may take this node into another cluster (see `search_keys_before_leaving`).
-    pub(super) fn begin(&mut self, now: Now, mut ready: Pending, disk: &mut dyn Disk) {
+    pub(super) fn begin_work(&mut self, now: Now, mut ready: Pending, disk: &mut dyn Disk) {
         let awaits_key_search = self.search_keys_before_leaving(&mut ready, disk);
 
         if ready.work.reads_unnamed_keys() {
@@ -65,13 +67,13 @@ impl Node {
     /// Returns whether the work must wait until the disk has shown that.
     fn search_keys_before_leaving(&mut self, ready: &mut Pending, disk: &dyn Disk) -> bool {
         let Self { cluster, store, keyspaces, .. } = self;
-        if !cluster.layout().is_some_and(|mine| ready.work.may_leave(mine.cluster)) {
+        if !cluster.layout().is_some_and(|mine| ready.work.may_leave_cluster(mine.cluster)) {
             return false;
         }
 
         let search =
             inputs::look_for_keys(cluster, store, &keyspaces.strong, &mut ready.waits, disk);
-        search.is_pending() && cluster.membership().is_some()
+        search.is_pending() && cluster.is_member()
     }
 
     fn hand_to_part(&mut self, now: Now, work: Work, waits: &mut Waits, disk: &mut dyn Disk) {

@@ -47,9 +47,9 @@ pub(super) struct Halted {
 pub(super) fn if_folder_is_bad(node: &mut Node, now: Now) -> bool {
     let verdict = node.with_folder_checks(now, FolderChecks::verdict);
     match verdict {
-        Some(Verdict::Outdated { by, has_run }) => as_outdated_since(node, by, has_run),
+        Some(Verdict::Outdated { by, has_run }) => halt_outdated(node, by, has_run),
         Some(Verdict::Stray) => {
-            node.halt(Halt::Stray, "its data folder is a stray copy".to_string(), None)
+            node.halt(Halt::Stray, "its data folder is a stray copy".to_string())
         }
         None => {}
     }
@@ -58,12 +58,12 @@ pub(super) fn if_folder_is_bad(node: &mut Node, now: Now) -> bool {
 
 /// Halts a node because a message from the node `by` has shown that its folder is outdated.
 pub(super) fn as_outdated(node: &mut Node, by: NodeId) {
-    let has_run = false;
-    as_outdated_since(node, by, has_run);
+    let has_run_before = false;
+    halt_outdated(node, by, has_run_before);
 }
 
-/// Like [`as_outdated`]. `has_run` says that the node is known to have run on the outdated folder before this start.
-fn as_outdated_since(node: &mut Node, by: NodeId, has_run: bool) {
+/// Like [`as_outdated`]. `has_run_before` says that an earlier start is known to have used the outdated folder.
+fn halt_outdated(node: &mut Node, by: NodeId, has_run_before: bool) {
     let event = EventKind::Outdated { by };
     let layout = node.cluster.layout();
     let name = |other: NodeId| match node.folder_checks.peer(other) {
@@ -71,12 +71,12 @@ fn as_outdated_since(node: &mut Node, by: NodeId, has_run: bool) {
         None => layout.map_or_else(|| other.to_string(), |layout| layout.name_of(other)),
     };
     // The current start has used the folder too, if the Raft log of a shard ends elsewhere than when it was opened.
-    let has_diverged = has_run || node.opened_logs != ends_of_logs(&node.groups);
-    node.halt(Halt::Outdated { has_diverged }, event.describe(name), Some(event));
+    let has_diverged = has_run_before || node.log_ends_at_start != shard_log_ends(&node.groups);
+    node.halt_with_event(Halt::Outdated { has_diverged }, event.describe(name), event);
 }
 
 /// The id of the last log entry of each shard that this node has a replica of.
-pub(super) fn ends_of_logs(groups: &Groups) -> Vec<EntryId> {
+pub(super) fn shard_log_ends(groups: &Groups) -> Vec<EntryId> {
     groups.iter().filter(|group| group.id() != METADATA).map(|group| group.log().last()).collect()
 }
 
@@ -90,7 +90,7 @@ pub(super) fn if_too_old(node: &mut Node, version: ClusterVersion) -> bool {
         let name = &release.name;
         let reason =
             format!("the cluster has version {version}, which release {name} does not support");
-        node.halt(Halt::TooOld, reason, None);
+        node.halt(Halt::TooOld, reason);
     }
     is_too_old
 }

@@ -17,7 +17,7 @@ use crate::model::time::{Micros, Mono};
 use crate::raft::{Group, GroupView};
 
 /// The least lag of a follower that is reported, in entries. A follower that lacks fewer is usually about to get them.
-const LAG_MIN: u64 = 32;
+const REPORTED_LAG_MIN: u64 = 32;
 
 /// A link is reported as slow if a round trip takes more than the request timeout divided by this number.
 const SLOW_LINK_DIVISOR: u64 = 4;
@@ -42,8 +42,8 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
             Disagreement { shard: ShardId::of_group(*group).map(|shard| shard.0), agreement }
         });
     // The view lists the same groups in the same order, so each replica is paired with its own view.
-    let votes = |group: &Group| group.membership().is_voter(group.me());
-    let voting = groups.iter().zip(&view.groups).filter(|(replica, _)| votes(replica));
+    let is_voter = |group: &Group| group.membership().is_voter(group.me());
+    let voting = groups.iter().zip(&view.groups).filter(|(replica, _)| is_voter(replica));
 
     // A replica of `causal` also lags while it has not reported progress in copying its shard.
     let is_copying = layout.causal.shard_of(view.node).is_some()
@@ -56,7 +56,7 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
     // no cluster until it is admitted again.
     let linked = cluster.linked().values().filter(|peer| layout.members.contains_key(&peer.node));
     let unadmitted = linked.filter(|peer| peer.cluster.is_none() && claims_place(layout, peer));
-    let elsewhere =
+    let in_other_clusters =
         cluster.linked().values().filter(|peer| node.inspect().is_in_other_cluster(peer));
 
     let timeout = view.settings.span(Setting::RequestTimeoutMs);
@@ -83,14 +83,14 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
         suspected: view.peers.iter().filter(|peer| !peer.alive).map(silence).collect(),
         slow_links: slow_links.map(|(to, took)| (layout.name_of(to), took.as_millis())).collect(),
         groups: voting
-            .map(|(replica, view)| group(view, layout, is_behind(replica, groups, peers)))
+            .map(|(replica, view)| group_report(view, layout, is_behind(replica, groups, peers)))
             .collect(),
         disagreements: disagreements.collect(),
         missed_writes: view.repairs.missed_writes(),
         causal_lag: lags_in_causal.then_some(view.causal_lag),
         namesakes: cluster.namesakes(now),
         unadmitted: unadmitted.map(|peer| peer.name.clone()).collect(),
-        in_other_clusters: elsewhere.map(|peer| peer.name.clone()).collect(),
+        in_other_clusters: in_other_clusters.map(|peer| peer.name.clone()).collect(),
         older_cluster: cluster.older_cluster(),
         strays: node
             .folder_checks
@@ -108,7 +108,7 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
 }
 
 /// The report on one Raft group in which this node votes.
-fn group(view: &GroupView, layout: &Layout, is_behind: bool) -> GroupReport {
+fn group_report(view: &GroupView, layout: &Layout, is_behind: bool) -> GroupReport {
     // While a node's new incarnation replaces its former one as a voter, both have the same name. The former one is
     // marked, so that the running node is not counted as two votes.
     let name = |replica: &Replica| {
@@ -136,7 +136,7 @@ fn group(view: &GroupView, layout: &Layout, is_behind: bool) -> GroupReport {
             .map(|peer| {
                 (layout.name_of(peer.replica.node), view.commit.0.saturating_sub(peer.matched.0))
             })
-            .filter(|(_, lag)| LAG_MIN <= *lag)
+            .filter(|(_, lag)| REPORTED_LAG_MIN <= *lag)
             .collect(),
         outgoing: names(&view.membership.outgoing),
         lag: is_behind.then(|| view.leader_commit.0.saturating_sub(view.applied.0)),

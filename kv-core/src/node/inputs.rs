@@ -29,15 +29,15 @@ use crate::strong::Strong;
 /// The error with which the node refuses a request because of its own state, whoever the caller is.
 ///
 /// There are three reasons: the node is no member, its cluster was founded by mistake beside an older one, or its
-/// layout is in doubt. The members compare their layouts in `checks`. If this node's layout differs from that of the
+/// layout is in doubt. The members regularly compare their layouts. If this node's layout differs from that of the
 /// majority, it refuses nearly all requests. If the layout is *disputed*, no majority agrees on one. The node then
 /// refuses only the requests of operators.
 pub(super) fn reason_to_refuse(
     request: &Request,
     cluster: &Cluster,
-    checks: &Checks,
+    replica_checks: &Checks,
 ) -> Option<RequestError> {
-    if cluster.membership().is_none() {
+    if !cluster.is_member() {
         return Some(match cluster.layout() {
             None => Unavailable::Joining { waits_for: cluster.waits_for().into() }.into(),
             Some(_) => Unavailable::Removed.into(),
@@ -49,7 +49,7 @@ pub(super) fn reason_to_refuse(
         return Some(Unavailable::SecondCluster { member: member.into() }.into());
     }
 
-    match (checks.agreement(METADATA), request) {
+    match (replica_checks.agreement(METADATA), request) {
         // An operator must still be able to end a dispute by choosing the replica to trust, and to compact the store.
         (_, Request::Admin(AdminRequest::TrustReplica(_) | AdminRequest::Compact)) => None,
         // An operator must also be able to read the status, which begins with a `CheckUsers` request.

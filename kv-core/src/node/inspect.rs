@@ -66,7 +66,7 @@ impl<'a> Inspector<'a> {
     /// The node's report for `kv status`, without what only a server can measure. `None` unless it is a member.
     #[must_use]
     pub fn report(self, now: Mono) -> Option<MemberReport> {
-        Some(health_report::member(self.node, self.node.cluster.membership()?, now))
+        Some(health_report::member(self.node, self.node.cluster.layout_as_member()?, now))
     }
 
     // The history of data folders.
@@ -108,7 +108,7 @@ impl<'a> Inspector<'a> {
     #[must_use]
     pub fn owns(self, key: &[u8]) -> bool {
         let me = self.node.cluster.hello().node;
-        let layout = self.node.cluster.membership();
+        let layout = self.node.cluster.layout_as_member();
         layout.is_some_and(|layout| layout.writers(layout.ring.partition_of(key)).contains(&me))
     }
 

@@ -52,7 +52,7 @@ pub(super) struct Env<'a> {
     /// This node's replicas of Raft groups.
     pub groups: &'a mut Groups,
     /// The comparisons by which the replicas of a Raft group notice that their data differs.
-    pub checks: &'a mut Checks,
+    pub replica_checks: &'a mut Checks,
     pub rng: &'a mut Rng,
     pub clock: &'a mut HybridClock,
     /// The snapshots of the store that are kept readable for backups.
@@ -147,7 +147,7 @@ impl Keyspaces {
 
     /// Continues under a new layout, or ends all requests if this node is no longer a member.
     pub(super) fn on_layout(&mut self, env: &mut Env<'_>) {
-        if env.cluster.membership().is_some() {
+        if env.cluster.is_member() {
             env.eventual(|env| self.eventual.on_layout(env));
             env.causal(|env| self.causal.on_layout(env));
             env.strong(|env| self.strong.on_layout(env));
@@ -216,7 +216,7 @@ pub(super) fn lookups(layout: &Layout, work: &Work) -> Lookups {
 impl Env<'_> {
     /// Calls `run` with what `eventual` borrows. Does nothing unless this node is a member.
     pub(super) fn eventual(&mut self, run: impl FnOnce(&mut eventual::Env<'_>)) {
-        let Some(layout) = self.cluster.membership() else { return };
+        let Some(layout) = self.cluster.layout_as_member() else { return };
         run(&mut eventual::Env {
             now: self.now,
             layout,
@@ -235,7 +235,7 @@ impl Env<'_> {
 
     /// Calls `run` with what `causal` borrows. Does nothing unless this node is a member.
     pub(super) fn causal(&mut self, run: impl FnOnce(&mut causal::Env<'_>)) {
-        let Some(layout) = self.cluster.membership() else { return };
+        let Some(layout) = self.cluster.layout_as_member() else { return };
         run(&mut causal::Env {
             now: self.now,
             linked: self.cluster.linked(),
@@ -269,7 +269,7 @@ impl Env<'_> {
             peers: self.peers.view(),
             stalled: self.stalled,
             groups: self.groups,
-            checks: self.checks,
+            checks: self.replica_checks,
             rng: self.rng,
             pins: self.pins,
             store: self.store,

@@ -4,8 +4,8 @@
 //! is the Raft group that decides on each new layout.
 //!
 //! The node calls [`adopt`] when the metadata group has committed a change, when another node has sent a later layout,
-//! and when it founds a cluster. An [`Adoption`] is `switched` if the layout is the node's first, or belongs to another
-//! cluster than before. The Raft groups and the settings of the previous cluster then end.
+//! and when it founds a cluster. If the node enters a cluster with the layout, the Raft groups and the settings of any
+//! previous cluster end.
 //!
 //! One batch stores the layout together with the Raft groups that begin or end with it. Only when that is in the log
 //! do the parts of the node learn of the layout.
@@ -39,14 +39,14 @@ pub(super) fn adopt(node: &mut Node, now: Now, adoption: Adoption, disk: &mut dy
         return false;
     }
 
-    let Some(at) = write(node, now, &adoption, disk) else { return false };
-    pass_on(node, now, adoption, at, disk);
+    let Some(at) = write_to_log(node, now, &adoption, disk) else { return false };
+    pass_to_parts(node, now, adoption, at, disk);
     true
 }
 
 /// Writes a layout to the log, and starts the Raft groups that begin with it. Returns its position in the log, or
 /// `None` if the disk is full.
-fn write(
+fn write_to_log(
     node: &mut Node,
     now: Now,
     adoption: &Adoption,
@@ -59,7 +59,7 @@ fn write(
 
     // The metadata group begins anew in another cluster, and in a new era, which follows the loss of its majority.
     let is_new_era = node.cluster.layout().is_some_and(|known| known.eras != adoption.layout.eras);
-    let metadata_group = if adoption.switched || is_new_era {
+    let metadata_group = if adoption.enters_cluster || is_new_era {
         let entropy = node.rng.any();
         Some(node.with_metadata(now, |_, env| {
             metadata::begin(env, &adoption.layout, entropy, &mut batch)
@@ -68,13 +68,13 @@ fn write(
         None
     };
 
-    if adoption.switched {
+    if adoption.enters_cluster {
         node.with_strong(now, disk, |strong, env| strong.forget_shards(env, &mut batch));
     }
     // The founder of a cluster is the first replica of all its shards.
-    let founds = adoption.switched && is_founder(&adoption.layout, me);
+    let is_founding = adoption.enters_cluster && is_founder(&adoption.layout, me);
     let shards = node.with_keyspaces(now, disk, |_, env| {
-        if founds {
+        if is_founding {
             strong::create_shards(&mut env.strong_in(&adoption.layout), &mut batch)
         } else {
             Vec::new()
@@ -95,28 +95,35 @@ fn write(
 }
 
 /// Passes a layout that is in the log, up to `at`, to every part of the node.
-fn pass_on(node: &mut Node, now: Now, adoption: Adoption, at: LogPosition, disk: &mut dyn Disk) {
+fn pass_to_parts(
+    node: &mut Node,
+    now: Now,
+    adoption: Adoption,
+    at: LogPosition,
+    disk: &mut dyn Disk,
+) {
     let me = node.cluster.hello().replica();
     let layout = adoption.layout.clone();
-    let switched = adoption.switched;
-    // Finding the newcomers and the events needs the previous layout, so both come before `Cluster::adopted`.
-    let newcomers = newcomers(&layout, &node.cluster, &node.groups);
+    let enters_cluster = adoption.enters_cluster;
+    // Finding the newcomers and the events needs the previous layout, so both come before
+    // `Cluster::on_adoption_stored`.
+    let linked_newcomers = linked_newcomers(&layout, &node.cluster, &node.groups);
 
     node.out.send_as_member_of(layout.cluster, at);
     // The settings of the previous cluster end. `layout_batch` has removed them from the store.
-    if switched && node.cluster.layout().is_some() {
+    if enters_cluster && node.cluster.layout().is_some() {
         node.peers.settings_mut().replace(SettingsDocument::default());
     }
     record_events(node.cluster.layout(), &adoption, me.node, &mut node.out);
-    node.cluster.adopted(now, adoption, at, &mut node.out);
+    node.cluster.on_adoption_stored(now, adoption, at, &mut node.out);
 
     // Each member has another rank in the order of ids, so the members flush their stores at different times.
     let rank = layout.members.range(..me.node).count() as u64;
     node.store.stagger_flushes(rank);
     // A member that has come back with a new data folder is *refilling* until it has its copies and votes again.
     node.is_refilling |= layout.is_refilling(me.node);
-    node.requests.on_layout(now, &layout, me, switched, &mut node.keyspaces, &mut node.out);
-    for newcomer in newcomers {
+    node.requests.on_layout(now, &layout, me, enters_cluster, &mut node.keyspaces, &mut node.out);
+    for newcomer in linked_newcomers {
         // Sent right behind the layout, so that the new member uses no other settings.
         node.peers.settings().send(newcomer, &mut node.out);
     }
@@ -125,7 +132,7 @@ fn pass_on(node: &mut Node, now: Now, adoption: Adoption, at: LogPosition, disk:
     node.metadata.request_review();
     node.with_settings(now, SettingsInForce::refresh);
     node.peers.adopt(now, &layout, &node.settings);
-    let was_removed = node.cluster.membership().is_none();
+    let was_removed = !node.cluster.is_member();
     if was_removed {
         node.peers.stop();
         node.requests.refuse_all(&Unavailable::Removed, &mut node.out);
@@ -138,10 +145,10 @@ fn pass_on(node: &mut Node, now: Now, adoption: Adoption, at: LogPosition, disk:
 fn layout_batch(known: Option<&Layout>, adoption: &Adoption) -> Batch {
     let mut batch = Batch::default();
     batch.put_record(keys::LAYOUT, &adoption.layout);
-    if adoption.switched && known.is_some() {
+    if adoption.enters_cluster && known.is_some() {
         batch.remove(keys::SETTINGS);
     }
-    if adoption.switched {
+    if adoption.enters_cluster {
         batch.remove(keys::RESTORE);
     }
     batch
@@ -155,7 +162,7 @@ pub(super) fn is_founder(layout: &Layout, me: Replica) -> bool {
 /// Records the events that a new layout brings.
 fn record_events(known: Option<&Layout>, adoption: &Adoption, me: NodeId, out: &mut Outbox) {
     let layout = &adoption.layout;
-    if adoption.switched && layout.founder != me {
+    if adoption.enters_cluster && layout.founder != me {
         out.event(EventKind::Joined(layout.cluster));
     }
     out.event(EventKind::LayoutChanged {
@@ -177,7 +184,7 @@ fn record_events(known: Option<&Layout>, adoption: &Adoption, me: NodeId, out: &
 }
 
 /// The members that a layout adds, if this node leads the metadata group and is linked to them.
-fn newcomers(layout: &Layout, cluster: &Cluster, groups: &Groups) -> Vec<NodeId> {
+fn linked_newcomers(layout: &Layout, cluster: &Cluster, groups: &Groups) -> Vec<NodeId> {
     if !metadata::is_leader(groups) {
         return Vec::new();
     }

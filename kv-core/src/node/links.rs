@@ -13,7 +13,7 @@ use super::metadata::{self};
 use super::{Node, halt};
 use crate::cluster::BadClaim;
 use crate::model::event::{DropReason, EventKind};
-use crate::model::id::Replica;
+use crate::model::id::{NodeId, Replica};
 use crate::model::message::Hello;
 use crate::model::time::{Micros, Mono, Now};
 use crate::peers::detours::Change;
@@ -23,11 +23,11 @@ impl Node {
     /// Says how long running members need to link to this node, including those that its folder does not know. After
     /// a restart, it waits that long for a proof that the folder is outdated. Call this before the first input.
     pub fn expect_links_within(&mut self, now: Now, wait: Micros) {
-        self.with_folder_checks(now, |checks, env| checks.wait_at_start(env, wait));
+        self.with_folder_checks(now, |folder_checks, env| folder_checks.wait_at_start(env, wait));
     }
 
     /// Passes on what has happened on links and detours, and then the links that have passed their check.
-    pub(super) fn follow_links(&mut self, now: Now, disk: &mut dyn Disk) {
+    pub(super) fn pass_on_link_changes(&mut self, now: Now, disk: &mut dyn Disk) {
         while let Some(change) = self.detours.next_change() {
             match change {
                 Change::Link { peer, up } => self.on_link(now, peer, up, disk),
@@ -35,7 +35,9 @@ impl Node {
                 // node's part of the folder check. So send that again.
                 Change::Direct(peer) => {
                     self.out.event(EventKind::LinkUp(peer));
-                    self.with_folder_checks(now, |checks, env| checks.send_check(env, peer));
+                    self.with_folder_checks(now, |folder_checks, env| {
+                        folder_checks.send_check(env, peer)
+                    });
                     // New messages may now overtake those on the detour, so watches that wait at the peer begin again.
                     self.with_strong(now, disk, |strong, env| strong.on_new_path(env, peer));
                 }
@@ -55,32 +57,45 @@ impl Node {
         }
     }
 
-    /// Begins the check of folders on a new link, or tells all parts that a link is gone.
     fn on_link(&mut self, now: Now, peer: Hello, up: bool, disk: &mut dyn Disk) {
-        let node = peer.node;
-        self.doubt_users_at_link(now, &peer, up);
+        if up {
+            self.doubt_users_at_new_link(now, &peer);
+        } else {
+            self.requests.users_mut().on_link_down(now.mono, peer.node);
+        }
 
         // No honest peer has this node's own id.
-        if node == self.cluster.hello().node {
-            self.out.dropped(node, DropReason::ProtocolViolation);
+        if peer.node == self.cluster.hello().node {
+            self.out.dropped(peer.node, DropReason::ProtocolViolation);
         } else if up {
-            self.out.event(match self.detours.between(node) {
-                [] => EventKind::LinkUp(node),
-                [through, ..] => EventKind::Detour { to: node, through: *through },
-            });
-            self.cluster.on_hello(&peer);
-            self.with_folder_checks(now, |checks, env| checks.on_link_up(env, peer));
-            halt::if_folder_is_bad(self, now);
+            self.begin_folder_check(now, peer);
         } else {
-            self.out.event(EventKind::LinkDown(node));
-            self.with_folder_checks(now, |checks, env| checks.on_link_down(env, node, disk));
-            self.cluster.link(peer, false);
-            self.peers.link(node, false);
-            self.groups.doubt_leader(now.mono, node);
-            self.requests.on_link_down(node, &mut self.keyspaces, &mut self.out);
-            self.admin.exports.on_link_down(node, &mut self.out);
-            self.with_keyspaces(now, disk, |keyspaces, env| keyspaces.on_link_down(env, node));
+            self.on_link_down(now, peer.node, disk);
         }
+    }
+
+    fn begin_folder_check(&mut self, now: Now, peer: Hello) {
+        self.out.event(match self.detours.between(peer.node) {
+            [] => EventKind::LinkUp(peer.node),
+            [through, ..] => EventKind::Detour { to: peer.node, through: *through },
+        });
+        self.cluster.on_hello(&peer);
+        self.with_folder_checks(now, |folder_checks, env| folder_checks.on_link_up(env, peer));
+        halt::if_folder_is_bad(self, now);
+    }
+
+    /// Tells all parts that the link to a node is gone.
+    fn on_link_down(&mut self, now: Now, node: NodeId, disk: &mut dyn Disk) {
+        self.out.event(EventKind::LinkDown(node));
+        self.with_folder_checks(now, |folder_checks, env| {
+            folder_checks.on_link_down(env, node, disk)
+        });
+        self.cluster.remove_link(node);
+        self.peers.link(node, false);
+        self.groups.doubt_leader(now.mono, node);
+        self.requests.on_link_down(node, &mut self.keyspaces, &mut self.out);
+        self.admin.exports.on_link_down(node, &mut self.out);
+        self.with_keyspaces(now, disk, |keyspaces, env| keyspaces.on_link_down(env, node));
     }
 
     /// Tracks which peers this node must hear from before it relies on its users and roles.
@@ -89,17 +104,15 @@ impl Node {
     /// new link has sent its *epoch*, the version of its layout. A peer of another cluster is not awaited.
     ///
     /// Call this before `Peers::link`, because it needs to know who was reachable before the change.
-    fn doubt_users_at_link(&mut self, now: Now, peer: &Hello, up: bool) {
+    fn doubt_users_at_new_link(&mut self, now: Now, peer: &Hello) {
         // Whether new layouts have been reaching this node: it reaches most members, and the metadata group's leader.
         let is_in_touch =
             metadata::is_in_touch(&self.groups, &self.cluster, self.peers.reachable());
         let users = self.requests.users_mut();
-        if !up {
-            users.on_link_down(now.mono, peer.node);
-        } else if peer.cluster != self.cluster.hello().cluster {
-            users.stop_awaiting(peer.node);
-        } else {
+        if peer.cluster == self.cluster.hello().cluster {
             users.on_link_up(now.mono, peer.node, is_in_touch);
+        } else {
+            users.stop_awaiting(peer.node);
         }
     }
 
@@ -107,7 +120,7 @@ impl Node {
     fn on_link_checked(&mut self, now: Now, peer: Hello, disk: &mut dyn Disk) {
         let node = peer.node;
         // `on_link` has begun a wait for the peer's epoch, but that may have run out during the check of the folders.
-        self.doubt_users_at_link(now, &peer, true);
+        self.doubt_users_at_new_link(now, &peer);
         self.peers.link(node, true);
         if !self.detours.between(node).is_empty() {
             // This link is a detour. Elections that have failed without it can go on now, before their timeouts.
@@ -124,7 +137,7 @@ impl Node {
             self.send_layout(node); // So that both sides know which cluster is the older one.
         }
 
-        self.cluster.link(peer, true);
+        self.cluster.add_link(peer);
         self.cluster.on_link_up(now.mono, node, &mut self.out);
         if is_member {
             self.with_peers(now, |peers, env| peers.send_heartbeats(env, node));

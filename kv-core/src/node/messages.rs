@@ -18,7 +18,7 @@ use super::{Node, halt, layout_switch};
 use crate::eventual::OBJECTS;
 use crate::io::Frame;
 use crate::model::event::{Cause, DropReason, EventKind, raft};
-use crate::model::id::{ClusterId, Epoch, LogPosition, NodeId, Replica};
+use crate::model::id::{ClusterId, Epoch, NodeId, Replica};
 use crate::model::message::cluster::ClusterMessage;
 use crate::model::message::gossip::{Condition, GossipMessage};
 use crate::model::message::{Envelope, Hello, Message};
@@ -27,6 +27,16 @@ use crate::model::time::Now;
 use crate::raft::RaftEvent;
 use crate::requests::{ForwardId, Work};
 use crate::storage::disk::Disk;
+
+/// How the eras of a received layout relate to those of this node's layout.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Eras {
+    /// The eras are the same, the received layout has a later one, or there is no layout of its cluster here.
+    NoObstacle,
+    SenderMissedRecovery,
+    /// Both sides were recovered separately, so neither layout replaces the other.
+    Forked,
+}
 
 impl Node {
     /// Handles one message, or drops it if its sender has no right to send it.
@@ -56,18 +66,21 @@ impl Node {
 
         match message {
             Message::Folder(check) => {
-                self.with_folder_checks(now, |checks, env| checks.on_check(env, sender, &check));
+                self.with_folder_checks(now, |folder_checks, env| {
+                    folder_checks.on_check(env, sender, &check)
+                });
                 halt::if_folder_is_bad(self, now);
             }
             Message::Cluster(_) => {
                 // `submit` begins the work or lets it wait. This message then arrives in `on_cluster_message`.
-                self.submit(now, Work::Message { cluster, sender, message }, disk);
+                self.submit_work(now, Work::Message { cluster, sender, message }, disk);
             }
             Message::Raft(mut messages) if is_own_cluster && cluster.is_some() => {
                 self.with_strong(now, disk, |strong, env| {
                     strong.filter_raft_messages(env, sender, &mut messages)
                 });
-                // Each group checks the senders itself, because a new member and the others may not know each other yet.
+                // Each group checks the senders itself, because a new member and the others may not know each other
+                // yet.
                 let misdirected_count = self.groups.step(now.mono, sender, messages);
                 for _ in 0..misdirected_count {
                     self.out.event(misdirected(sender));
@@ -83,7 +96,9 @@ impl Node {
             // The other protocols accept messages only from members.
             _ if !self.check_sender(cluster, sender) => {}
             Message::Check(message) => {
-                self.with_checks(now, disk, |checks, env| checks.on_message(env, sender, *message));
+                self.with_replica_checks(now, disk, |replica_checks, env| {
+                    replica_checks.on_message(env, sender, *message)
+                });
             }
             Message::Gossip(message) => {
                 // A member's gossip disproves any earlier sign that it has another cluster or another history.
@@ -96,7 +111,7 @@ impl Node {
                 halt::as_outdated(self, from);
             }
             Message::Eventual(_) | Message::Causal(_) | Message::Export(_) => {
-                self.submit(now, Work::Message { cluster, sender, message }, disk);
+                self.submit_work(now, Work::Message { cluster, sender, message }, disk);
             }
             Message::Withdraw { keyspace, correlation } => {
                 let forward = ForwardId { keyspace, from: sender, correlation };
@@ -153,7 +168,8 @@ impl Node {
             // A node may found a cluster once a majority has *promised* to let it (see `cluster/founding.rs`). A node
             // stores its promise when it gives it, and again when the would-be founder releases it from that promise.
             ClusterMessage::Found { round, list } => {
-                let has_promised = self.cluster.on_found(from, round, list, &mut self.out);
+                let has_promised =
+                    self.cluster.on_request_to_found(from, round, list, &mut self.out);
                 if has_promised {
                     self.cluster.write_promise(&mut self.store, disk, &mut self.out);
                 }
@@ -179,7 +195,7 @@ impl Node {
             ClusterMessage::Survey { correlation } => {
                 let reports = self.keyspaces.strong.report_replicas(&self.groups);
                 let answer = ClusterMessage::Replicas { correlation, reports };
-                self.out.send(from, None, self.store.end(), answer);
+                self.out.send_after(from, self.store.end(), answer);
             }
             ClusterMessage::Propose { epoch, command } if metadata::is_leader(&self.groups) => {
                 self.cluster.on_propose(epoch, command);
@@ -190,35 +206,22 @@ impl Node {
 
     /// Adopts a later layout. A sender that has missed a recovery gets this node's layout instead.
     fn on_layout(&mut self, now: Now, sender: Replica, layout: Layout, disk: &mut dyn Disk) {
-        // Two layouts of one cluster with different eras lie on different sides of a recovery. Usually one replaces the
-        // other. If neither does, both sides were recovered separately, and the cluster's history has *forked*.
-        let mine_of_other_era = self
-            .cluster
-            .layout()
-            .filter(|mine| mine.cluster == layout.cluster && mine.eras != layout.eras);
-        let sender_missed_recovery =
-            mine_of_other_era.is_some_and(|mine| mine.replaces(&layout, sender));
-        let keeps_own_era = mine_of_other_era
-            .is_some_and(|mine| !layout.replaces(mine, self.cluster.hello().replica()));
-        let is_forked = keeps_own_era && !sender_missed_recovery;
+        let eras = self.compare_eras(sender, &layout);
+        let is_forked = eras == Eras::Forked;
         self.folder_checks.set_forked(sender.node, is_forked);
 
         let has_same_users = self.cluster.layout().is_some_and(|mine| mine.auth == layout.auth);
         let epoch = layout.epoch;
         let mut lacks_later_users = false;
-        let has_objects = || !matches!(self.store.scan_prefix(OBJECTS, &[]).next(&*disk), Ok(None));
-        if sender_missed_recovery {
+        let has_eventual_keys =
+            || !matches!(self.store.scan_prefix(OBJECTS, &[]).next(&*disk), Ok(None));
+        if eras == Eras::SenderMissedRecovery {
             self.send_layout(sender.node);
-        } else if self.cluster.note_other_cluster(now.mono, sender.node, &layout, has_objects) {
+        } else if self.cluster.note_other_cluster(now.mono, sender.node, &layout, has_eventual_keys)
+        {
             return; // The layout only says which cluster the sender has.
         } else if let Some(adoption) = self.cluster.decide_adoption(layout) {
-            // The layout lists this node at its own address, but with another data folder. So a later incarnation has
-            // run here, and the machine has since returned to an earlier folder.
-            let me = self.cluster.hello();
-            let listed = adoption.layout.members.get(&me.node);
-            if listed.is_some_and(|member| {
-                member.incarnation != me.incarnation && member.address == me.address
-            }) {
+            if lists_later_incarnation(&adoption.layout, self.cluster.hello()) {
                 return halt::as_outdated(self, sender.node);
             }
 
@@ -226,7 +229,7 @@ impl Node {
             // a recovery is adopted.
             let is_new_era =
                 self.cluster.layout().is_none_or(|mine| mine.eras != adoption.layout.eras);
-            let may_adopt = is_new_era || !self.checks.is_stopped(METADATA);
+            let may_adopt = is_new_era || !self.replica_checks.is_stopped(METADATA);
             let is_adopted = may_adopt && layout_switch::adopt(self, now, adoption, disk);
             lacks_later_users = !is_adopted && !has_same_users;
         }
@@ -246,6 +249,16 @@ impl Node {
         }
     }
 
+    fn compare_eras(&self, sender: Replica, theirs: &Layout) -> Eras {
+        let is_of_other_era =
+            |mine: &&Layout| mine.cluster == theirs.cluster && mine.eras != theirs.eras;
+        match self.cluster.layout().filter(is_of_other_era) {
+            Some(mine) if mine.replaces(theirs, sender) => Eras::SenderMissedRecovery,
+            Some(mine) if !theirs.replaces(mine, self.cluster.hello().replica()) => Eras::Forked,
+            _ => Eras::NoObstacle,
+        }
+    }
+
     /// Takes in the epoch in the heartbeats of any node of this cluster, even if the heartbeats will be dropped.
     ///
     /// Heartbeats count only between members. But this node may have missed the layout that makes the sender a member,
@@ -255,7 +268,7 @@ impl Node {
         // A node that is in touch with the leader of the metadata group gets new layouts from there.
         let gets_layouts =
             metadata::is_in_touch(&self.groups, &self.cluster, self.peers.reachable());
-        let may_have_missed_admission = match self.cluster.membership() {
+        let may_have_missed_admission = match self.cluster.layout_as_member() {
             None => self.cluster.layout().is_some(), // This node was a member before.
             Some(_) => !self.cluster.has_member(sender) && !gets_layouts,
         };
@@ -293,7 +306,7 @@ impl Node {
                 if self.peers.gossip().condition(from) == Condition::Stopping
                     && !self.keyspaces.awaits(from)
                 {
-                    self.out.send(from, None, LogPosition::START, GossipMessage::Released);
+                    self.out.send_without_sync(from, GossipMessage::Released);
                 }
             }
             GossipMessage::Released => self.watchdog.on_released(from),
@@ -313,7 +326,7 @@ impl Node {
     /// the layout to a sender that still counts itself in this cluster.
     pub(super) fn check_sender(&mut self, cluster: Option<ClusterId>, sender: Replica) -> bool {
         let from = sender.node;
-        let Some(mine) = self.cluster.membership() else {
+        let Some(mine) = self.cluster.layout_as_member() else {
             self.out.dropped(from, DropReason::NotAMember);
             return false;
         };
@@ -333,10 +346,10 @@ impl Node {
     /// Sends this node's layout, unless the metadata group has stopped because the members' layouts disagree.
     pub(super) fn send_layout(&mut self, to: NodeId) {
         if let Some(layout) = self.cluster.layout()
-            && !self.checks.is_stopped(METADATA)
+            && !self.replica_checks.is_stopped(METADATA)
         {
             let message = ClusterMessage::Adopt(Box::new(layout.clone()));
-            self.out.send(to, None, LogPosition::START, message);
+            self.out.send_without_sync(to, message);
         }
     }
 }
@@ -345,6 +358,14 @@ impl Node {
 fn misdirected(from: Replica) -> EventKind {
     let event = RaftEvent::Dropped { from, reason: raft::DropReason::Misdirected };
     EventKind::Raft { group: METADATA, event }
+}
+
+/// Whether a newer layout lists this node at its own address, but with another data folder. If so, a later incarnation
+/// has run here, and the machine has since returned to an earlier folder.
+fn lists_later_incarnation(layout: &Layout, me: &Hello) -> bool {
+    let listed = layout.members.get(&me.node);
+    listed
+        .is_some_and(|member| member.incarnation != me.incarnation && member.address == me.address)
 }
 
 /// Whether the hello in a request to join is that of its sender.

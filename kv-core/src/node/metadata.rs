@@ -20,7 +20,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, MetadataRoles};
 use crate::format;
 use crate::format::node::Proposal;
 use crate::io::outbox::Outbox;
@@ -50,8 +50,11 @@ const LOG_BYTES_MAX: Limit = Limit { usual: 256 << 10, lowest: 2 << 10 };
 /// How many entries compaction keeps.
 const TRAILING_ENTRIES: u64 = 200;
 
-/// The term in which a founder elects itself. Its log begins in term 1, and the election raises that.
-const FOUNDING_TERM: Term = Term(2);
+/// The term in which the log of a founder begins.
+pub(super) const FOUNDING_TERM: Term = Term(1);
+
+/// The term in which a founder elects itself.
+const FIRST_ELECTED_TERM: Term = Term(2);
 
 /// The timeouts and limits of the metadata group. In a large cluster, the group may *sleep*: its leader sends
 /// heartbeats only rarely while there is nothing to do.
@@ -91,13 +94,13 @@ pub(super) struct Env<'a> {
     pub reachable: &'a BTreeSet<NodeId>,
     pub cluster: &'a mut Cluster,
     pub groups: &'a mut Groups,
-    pub checks: &'a mut Checks,
+    pub replica_checks: &'a mut Checks,
     pub store: &'a mut Store,
     pub out: &'a mut Outbox,
 }
 
 /// What a received snapshot means for the known layout.
-pub(super) enum Received {
+pub(super) enum ReceivedSnapshot {
     /// The known layout differs from those of the other replicas, so this one replaces it.
     Correction(Layout),
     /// The snapshot has a later layout than the known one.
@@ -135,7 +138,7 @@ impl Metadata {
             let keeps_entries_for_laggards = false;
             group.compact(env.now, durable, keeps_entries_for_laggards);
         }
-        if wants_snapshot && !env.checks.is_stopped(METADATA) {
+        if wants_snapshot && !env.replica_checks.is_stopped(METADATA) {
             self.send_snapshot(env);
         }
     }
@@ -146,14 +149,16 @@ impl Metadata {
     /// While this replica is stopped, the voters stay as they are: in a dispute, an operator compares their data, and
     /// can choose only among them.
     fn review_voters(&mut self, env: &mut Env<'_>) {
-        let decides = |group: &&Group| group.is_leader() && !env.checks.is_stopped(METADATA);
-        let Some(group) = env.groups.get(METADATA).filter(decides) else {
+        let may_change_voters =
+            |group: &&Group| group.is_leader() && !env.replica_checks.is_stopped(METADATA);
+        let Some(group) = env.groups.get(METADATA).filter(may_change_voters) else {
             self.must_review_voters = false;
             return;
         };
 
         let membership = group.membership();
-        let (voters, learners) = env.cluster.voters(&membership.voters, env.reachable);
+        let MetadataRoles { voters, learners } =
+            env.cluster.choose_metadata_roles(&membership.voters, env.reachable);
         let is_as_wanted = !membership.is_joint()
             && membership.voters == voters
             && membership.learners == learners;
@@ -189,27 +194,32 @@ impl Metadata {
     }
 
     /// What the snapshot that waits to be installed means for the layout. `None` if there is none, or it is unreadable.
-    pub(super) fn received(&mut self, env: &mut Env<'_>, disk: &dyn Disk) -> Option<Received> {
+    pub(super) fn read_received_snapshot(
+        &mut self,
+        env: &mut Env<'_>,
+        disk: &dyn Disk,
+    ) -> Option<ReceivedSnapshot> {
         let group = env.groups.get(METADATA)?;
         let known = env.cluster.layout();
         let last = group.to_install()?.last.index;
         // An unreadable chunk is read again with the next input. Until then, nothing is applied.
-        let chunk = group.received_chunk(0, env.store, disk).ok()?;
+        let only_chunk = 0;
+        let chunk = group.received_chunk(only_chunk, env.store, disk).ok()?;
 
-        let differs = env.checks.agreement(METADATA) == Agreement::Differs;
+        let differs = env.replica_checks.agreement(METADATA) == Agreement::Differs;
         let is_newer = |new: &Layout| {
             known.is_some_and(|known| known.cluster == new.cluster && known.at < new.at)
         };
         match chunk.map(|bytes| format::decode::<Layout>(&bytes)) {
-            Some(Ok(layout)) if differs => Some(Received::Correction(layout)),
-            Some(Ok(layout)) if is_newer(&layout) => Some(Received::Newer(layout)),
+            Some(Ok(layout)) if differs => Some(ReceivedSnapshot::Correction(layout)),
+            Some(Ok(layout)) if is_newer(&layout) => Some(ReceivedSnapshot::Newer(layout)),
             // An undecodable snapshot matters only if the known layout does not cover it.
             Some(Err(_)) if known.is_none_or(|known| known.at < last) => {
                 let fault = ReadFault::Undecodable("a snapshot of the metadata group");
                 self.report_undecodable(last, &fault, env.out);
                 None
             }
-            _ => Some(Received::Covered),
+            _ => Some(ReceivedSnapshot::Covered),
         }
     }
 
@@ -223,8 +233,7 @@ impl Metadata {
             self.snapshot = manifest.map(|manifest| Snapshot { manifest, chunk });
         }
 
-        // The closure gets the id of a snapshot and the number of a chunk. There is only one chunk.
-        group.send_chunks(|id, _| {
+        group.send_chunks(|id, _only_chunk| {
             let offered = self.snapshot.as_ref().filter(|snapshot| snapshot.manifest.id() == id);
             offered.map(|snapshot| snapshot.chunk.clone()).into()
         });
@@ -250,7 +259,8 @@ pub(super) fn read(
     store: &Store,
     disk: &dyn Disk,
 ) -> Result<Opened, OpenError> {
-    Ok(Opened::read(METADATA, me, store, disk)?.unwrap_or_else(|| empty(me, layout, store.end())))
+    Ok(Opened::read(METADATA, me, store, disk)?
+        .unwrap_or_else(|| empty_replica(me, layout, store.end())))
 }
 
 /// Creates the metadata group of a cluster that this node has just founded or joined, or of a new *era*: a fresh start
@@ -260,16 +270,16 @@ pub(super) fn begin(env: &Env<'_>, layout: &Layout, entropy: u64, batch: &mut Ba
 
     let me = env.cluster.hello().replica();
     let log_end = env.store.end();
-    let founded = super::layout_switch::is_founder(layout, me);
-    let mut opened = empty(me, layout, log_end);
-    if founded {
-        let founding_entry = EntryId { term: Term(1), index: FOUNDED_AT };
-        opened =
-            Opened::starting_after(METADATA, me, founding_entry, Membership::of([me]), log_end);
-    }
+    let is_founder = super::layout_switch::is_founder(layout, me);
+    let opened = if is_founder {
+        let founding_entry = EntryId { term: FOUNDING_TERM, index: FOUNDED_AT };
+        Opened::starting_after(METADATA, me, founding_entry, Membership::of([me]), log_end)
+    } else {
+        empty_replica(me, layout, log_end)
+    };
 
     let mut group = Group::open(opened, limits(env.settings, Some(layout)), entropy, env.now);
-    if founded {
+    if is_founder {
         group.campaign(env.now);
     }
     group.write(batch);
@@ -277,7 +287,7 @@ pub(super) fn begin(env: &Env<'_>, layout: &Layout, entropy: u64, batch: &mut Ba
 }
 
 /// A replica without entries, which waits for a snapshot. `log_end` is where the node's own log ends.
-fn empty(me: Replica, layout: &Layout, log_end: LogPosition) -> Opened {
+fn empty_replica(me: Replica, layout: &Layout, log_end: LogPosition) -> Opened {
     Opened::new(METADATA, me, Membership::default(), log_end).in_era(layout.era())
 }
 
@@ -302,7 +312,7 @@ pub(super) fn is_in_touch(
 fn propose(env: &mut Env<'_>) {
     for (epoch, command) in env.cluster.take_proposals() {
         let proposal = Proposal { epoch, command };
-        if !env.checks.is_stopped(METADATA)
+        if !env.replica_checks.is_stopped(METADATA)
             && let Some(group) = env.groups.touch(METADATA)
         {
             // If the command is refused, the member that needs it proposes it again.
@@ -318,7 +328,8 @@ fn propose(env: &mut Env<'_>) {
 /// since its founding.
 pub(super) fn transfer_to_first_listed(now: Mono, groups: &mut Groups, cluster: &Cluster) {
     let Some(first) = cluster.founded_instead_of() else { return };
-    let founded = groups.iter().filter(|group| group.is_leader() && group.term() == FOUNDING_TERM);
+    let founded =
+        groups.iter().filter(|group| group.is_leader() && group.term() == FIRST_ELECTED_TERM);
     let first_as_voter = |group: &Group| {
         let mut voters = group.membership().voters.iter();
         Some((group.id(), *voters.find(|voter| voter.node == first)?))
@@ -333,12 +344,12 @@ pub(super) fn transfer_to_first_listed(now: Mono, groups: &mut Groups, cluster: 
 }
 
 /// Takes part in the comparison of layouts: supplies the digest of this node's, and gets it replaced if it differs.
-pub(super) fn check(env: &mut Env<'_>) {
+pub(super) fn take_part_in_comparison(env: &mut Env<'_>) {
     let Some(group) = env.groups.get(METADATA) else { return };
     let Some(layout) = env.cluster.layout() else { return };
 
     // A comparison wants the digest after the entry `at`. Answer once this replica has applied all that is committed.
-    if let Some(at) = env.checks.wanted_at(METADATA)
+    if let Some(at) = env.replica_checks.wanted_at(METADATA)
         && env.groups.unapplied(METADATA) == 0
         && !group.is_installing()
         && at <= group.applied()
@@ -346,10 +357,10 @@ pub(super) fn check(env: &mut Env<'_>) {
         // Digests are comparable only if they are of the layout right after the entry `at`. The replica may be past
         // that entry, and a layout that came in a message may be ahead of the log.
         let is_comparable = at == group.applied() && layout.at <= at;
-        env.checks.digest_value(group, is_comparable.then(|| hash::of_value(layout)));
+        env.replica_checks.digest_value(group, is_comparable.then(|| hash::of_value(layout)));
     }
 
-    if env.checks.agreement(METADATA) != Agreement::Differs {
+    if env.replica_checks.agreement(METADATA) != Agreement::Differs {
         return;
     }
 
@@ -357,7 +368,7 @@ pub(super) fn check(env: &mut Env<'_>) {
     // leads, a later call hands the group over.
     if !group.awaits_snapshot() && !group.is_installing() {
         env.groups.request_snapshot(METADATA);
-    } else if let Some(successor) = env.checks.successor(group, env.reachable)
+    } else if let Some(successor) = env.replica_checks.successor(group, env.reachable)
         && let Some(group) = env.groups.touch(METADATA)
         && !group.is_handing_over()
     {

@@ -30,7 +30,7 @@ use crate::format::check::{StopReason, StoppedReplica};
 use crate::format::keys::{IDENTITY, LAYOUT};
 use crate::format::node::Identity;
 use crate::model::error::RequestError;
-use crate::model::id::{Incarnation, Index, LogPosition, NodeId, Replica, ShardId, Term};
+use crate::model::id::{Incarnation, Index, LogPosition, NodeId, Replica, ShardId};
 use crate::model::message::raft::{EntryId, Membership};
 use crate::model::release::Release;
 use crate::model::ring::layout::{Layout, Member};
@@ -38,9 +38,6 @@ use crate::model::time::Mono;
 use crate::raft::{self, Group, Limits, Opened};
 use crate::storage::disk::{Disk, DiskError, JobDisk};
 use crate::storage::{Batch, Damage, Store, StoreOptions};
-
-/// The term in which the metadata group is founded.
-const FOUNDING_TERM: Term = Term(1);
 
 /// What is left in a data folder. Reading it changes nothing.
 #[derive(Debug)]
@@ -58,7 +55,7 @@ pub struct Survivor {
     /// Whether the folder has lost durable data, so that the node needs a new incarnation.
     is_outdated: bool,
     /// The shards in which this node has another history than the other members.
-    diverged: Vec<ShardId>,
+    diverged_shards: Vec<ShardId>,
     store: Store,
     identity: Identity,
     /// The end of the log of the metadata group, with the latest term that the node knows.
@@ -76,7 +73,7 @@ struct ReplayedMetadata {
 #[derive(Default)]
 struct StoredShards {
     with_keys: Vec<ShardId>,
-    diverged: Vec<ShardId>,
+    diverged_shards: Vec<ShardId>,
 }
 
 /// Why a folder was not recovered. Nothing changed, unless the disk has failed.
@@ -133,7 +130,7 @@ impl Survivor {
             member.release = release.clone();
         }
 
-        let StoredShards { with_keys: shards, diverged } =
+        let StoredShards { with_keys: shards, diverged_shards } =
             read_shards(me, is_renewed, &mut store, disk)?;
         let is_outdated =
             is_renewed || damage.is_some() || renewal::has_outdated_log(&mut store, disk);
@@ -144,7 +141,7 @@ impl Survivor {
             shards,
             damage,
             is_outdated,
-            diverged,
+            diverged_shards,
             store,
             identity,
             log_end,
@@ -155,7 +152,7 @@ impl Survivor {
     /// folder keeps that history of the shard, and discards that of the other members.
     #[must_use]
     pub fn has_diverged(&self) -> bool {
-        !self.diverged.is_empty()
+        !self.diverged_shards.is_empty()
     }
 
     /// Whether the node cannot go on as the incarnation that it was.
@@ -185,7 +182,7 @@ impl Survivor {
             &self.layout,
             Replica { incarnation, ..self.me },
             keep,
-            &self.diverged,
+            &self.diverged_shards,
             entropy,
         )?;
         // The recovery counts as one more entry, after all those of the old log.
@@ -232,7 +229,7 @@ impl Survivor {
 fn replay_metadata(mut layout: Layout, group: Option<&Opened>) -> ReplayedMetadata {
     let Some(group) = group else {
         // Without a replica, the node knows no voters, no entry after its layout, and no term after the first.
-        let log_end = EntryId { term: FOUNDING_TERM, index: layout.at };
+        let log_end = EntryId { term: metadata::FOUNDING_TERM, index: layout.at };
         return ReplayedMetadata { layout, membership: Membership::default(), log_end };
     };
     let log = group.log();
@@ -264,7 +261,7 @@ fn read_shards(
     disk: &dyn Disk,
 ) -> Result<StoredShards, RecoveryError> {
     let mut shards = StoredShards::default();
-    for (shard, opened) in renewal::shards(me, store, disk)? {
+    for (shard, opened) in renewal::open_shards(me, store, disk)? {
         // A replica that has never received a snapshot has no keys.
         let has_keys = opened.is_some_and(|opened| Index(0) < opened.log().last().index);
         if !has_keys {
@@ -277,7 +274,7 @@ fn read_shards(
         let has_conflicts =
             matches!(stopped, Some(StoppedReplica { reason: StopReason::Conflicts { .. }, .. }));
         if is_renewed && has_conflicts {
-            shards.diverged.push(shard);
+            shards.diverged_shards.push(shard);
         }
     }
     Ok(shards)

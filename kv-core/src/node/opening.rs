@@ -63,13 +63,13 @@ pub(super) fn open(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, O
     opened.map_err(|error| match error.loss() {
         // `Outdated` would make the shell renew the folder. A release that cannot use the folder must not do that.
         Some(_) if let Err(refusal) = check_release(boot, &*disk) => refusal,
-        Some(loss) if has_other_members(boot, &*disk) => OpenError::Outdated(loss),
+        Some(loss) if may_others_have_data(boot, &*disk) => OpenError::Outdated(loss),
         _ => error,
     })
 }
 
 /// Whether a damaged folder belongs to this node, and to a cluster with other members, as far as that can be known.
-fn has_other_members(boot: &Boot, disk: &dyn Disk) -> bool {
+fn may_others_have_data(boot: &Boot, disk: &dyn Disk) -> bool {
     let mut identity: Option<Identity> = None;
     let mut layout: Option<Layout> = None;
     if let Ok((mut store, _)) = Store::open_despite_damage(boot.storage, disk) {
@@ -102,7 +102,7 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenE
 
     // A renewal marks this node as `GIVEN_UP` in the stored layout. Such a layout is not in force. It only says which
     // cluster to rejoin.
-    let former = layout.take_if(|layout| layout.is_member(me, Member::GIVEN_UP));
+    let former_layout = layout.take_if(|layout| layout.is_member(me, Member::GIVEN_UP));
     let restored = read_restored_backup(&mut store, &*disk)?;
     let document: SettingsDocument =
         read(&mut store, &*disk, SETTINGS, "the settings")?.unwrap_or_default();
@@ -126,20 +126,20 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenE
     let settings = document.values(replicas).scaled(boot.scale);
     // The ids of this start's requests count up from this hash, so they are far from those of other starts. Halving
     // the hash keeps them from overflowing.
-    let correlation = hash::of_value(&(incarnation, boot_count)) >> 1;
+    let first_correlation = hash::of_value(&(incarnation, boot_count)) >> 1;
 
     let mut node = Node {
         detours: Detours::new(&hello),
         folder_checks: FolderChecks::new(record, now.mono, &hello, layout.as_ref()),
         peers: Peers::new(hello.replica(), boot_count, document, Rng::new(rng.any())),
-        cluster: Cluster::new(now, hello, boot, rng.any(), layout).after_renewal(former),
+        cluster: Cluster::new(now, hello, boot, rng.any(), layout).after_renewal(former_layout),
         keyspaces: Keyspaces {
             eventual: Eventual::new(me, incarnation, boot_count, counters, clocks),
             strong: Strong::new(me, incarnation, boot_count, now.mono),
             causal: Causal::new(me, incarnation, boot_count),
         },
         groups: Groups::default(),
-        checks: Checks::new(correlation),
+        replica_checks: Checks::new(first_correlation),
         metadata: Metadata::default(),
         requests: Requests::new(boot.access),
         store,
@@ -151,9 +151,9 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenE
         started: now.mono,
         watchdog: Watchdog::default(),
         maintenance: StoreMaintenance::new(now.mono),
-        pins: Pins::new(me, correlation),
-        admin: Admin::new(correlation),
-        opened_logs: Vec::new(),
+        pins: Pins::new(me, first_correlation),
+        admin: Admin::new(first_correlation),
+        log_ends_at_start: Vec::new(),
         is_refilling: false,
         halted: None,
     };
@@ -312,8 +312,8 @@ fn open_groups(node: &mut Node, now: Now, disk: &mut dyn Disk) -> Result<(), Ope
         }
     }
 
-    node.opened_logs = super::halt::ends_of_logs(&node.groups);
-    Ok(node.checks.open(now.mono, &mut node.groups, &node.store, &*disk)?)
+    node.log_ends_at_start = super::halt::shard_log_ends(&node.groups);
+    Ok(node.replica_checks.open(now.mono, &mut node.groups, &node.store, &*disk)?)
 }
 
 /// Continues as a member, or takes the first step towards becoming one. This start is durable at `start_at`.
@@ -326,7 +326,7 @@ fn resume(
     node.store.set_level_0_tables(node.settings.get(Setting::CompactionTables));
     let promise = read(&mut node.store, &*disk, PROMISE, "the promise made to a founding node")?;
     // What was read from the folder is certain to be durable only once this start is.
-    node.cluster.resume(promise, start_at);
+    node.cluster.resume_promise(promise, start_at);
     node.peers.settings_mut().written(start_at);
 
     if let Some(layout) = node.cluster.layout() {
@@ -348,7 +348,7 @@ fn resume(
     }
     node.is_refilling = super::refilling::is_refilling(node);
 
-    if let Some(layout) = node.cluster.membership().cloned() {
+    if let Some(layout) = node.cluster.layout_as_member().cloned() {
         node.peers.adopt(now, &layout, &node.settings);
         node.with_keyspaces(now, disk, Keyspaces::on_layout);
     } else {

@@ -6,7 +6,7 @@
 
 use alloc::vec::Vec;
 
-use super::metadata::{METADATA, Metadata, Received};
+use super::metadata::{METADATA, Metadata, ReceivedSnapshot};
 use super::{Node, halt, layout_switch, metadata};
 use crate::cluster::Adoption;
 use crate::format::keys::LAYOUT;
@@ -25,28 +25,28 @@ impl Node {
         self.groups.hand_over(now.mono, self.peers.reachable());
         self.with_metadata(now, Metadata::submit);
         // The shards in which the assigned members have just become the voters, each with the epoch of that placement.
-        let mut placed_shards = Vec::new();
-        self.with_strong(now, disk, |strong, env| placed_shards = strong.submit(env));
-        for (shard, since) in placed_shards {
+        let mut settled_shards = Vec::new();
+        self.with_strong(now, disk, |strong, env| settled_shards = strong.submit(env));
+        for (shard, since) in settled_shards {
             self.cluster.on_shard_settled(now, shard, since, &mut self.out);
         }
 
         self.groups.settle(now.mono, &mut self.store, disk, &mut self.out);
         self.report_group_events();
 
-        let installed = self.install_metadata(now, disk);
-        let applied = self.apply_metadata(now, disk);
+        let installed = self.install_metadata_snapshot(now, disk);
+        let applied = self.apply_metadata_entries(now, disk);
         // A node confirms its copy of the users with a read of the metadata group. A finished read proves that the
         // layout, and so the users in it, were the latest when the read began.
         metadata::finish_reads(&mut self.groups, |read| self.requests.users_mut().on_read(read.0));
-        // The replicas compare digests of their layouts, to notice if one has diverged. Supply this node's digest.
-        self.with_metadata(now, |_, env| metadata::check(env));
+        // The replicas compare digests of their layouts, to notice if one differs.
+        self.with_metadata(now, |_, env| metadata::take_part_in_comparison(env));
         self.with_strong(now, disk, Strong::process_results);
         installed || applied
     }
 
     /// Records the events of all groups, and passes on those that concern other parts. Also tells `Cluster` who leads
-    /// and who votes in the metadata group. The *electorate* is that group's committed voters and learners.
+    /// and who votes in the metadata group.
     fn report_group_events(&mut self) {
         while let Some((group, event)) = self.groups.next_event() {
             self.out.event(EventKind::Raft { group, event });
@@ -60,7 +60,7 @@ impl Node {
             {
                 // The replica has committed other entries than its leader. It may have the only copy of acknowledged
                 // writes, so it stops, and stays until an operator has saved them.
-                self.checks.on_conflict(group, at);
+                self.replica_checks.on_conflict(group, at);
             }
             if let RaftEvent::Elected { .. } | RaftEvent::Changed { .. } | RaftEvent::ChangeFailed =
                 event
@@ -72,16 +72,15 @@ impl Node {
 
         let Some(group) = self.groups.get(METADATA) else { return };
         self.cluster.set_leader(group.leader().map(|leader| leader.node));
-        if let Some(electorate) = group.committed_membership() {
-            self.cluster.set_electorate(electorate, &mut self.out);
+        if let Some(metadata_membership) = group.committed_membership() {
+            self.cluster.set_metadata_membership(metadata_membership, &mut self.out);
         }
     }
 
     /// Switches to the layout after all committed entries. Returns whether anything was applied.
-    fn apply_metadata(&mut self, now: Now, disk: &mut dyn Disk) -> bool {
-        // `after` is the layout that results from `entries`, if there is one to switch to.
-        let (entries, after) = self.with_metadata(now, Metadata::take_committed);
-        let Some(layout) = after else { return !entries.is_empty() };
+    fn apply_metadata_entries(&mut self, now: Now, disk: &mut dyn Disk) -> bool {
+        let (entries, new_layout) = self.with_metadata(now, Metadata::take_committed);
+        let Some(layout) = new_layout else { return !entries.is_empty() };
         let adopted = self.adopt_committed(now, layout, disk);
         if !adopted {
             // The disk is full, so the entries are applied again after a later input. Each goes back to the front of
@@ -94,23 +93,24 @@ impl Node {
     }
 
     /// Installs a received snapshot of the metadata group. Returns whether one was installed.
-    fn install_metadata(&mut self, now: Now, disk: &mut dyn Disk) -> bool {
-        let is_installed =
-            match self.with_metadata(now, |metadata, env| metadata.received(env, disk)) {
-                // This node's layout differs from those of the other replicas, so the snapshot replaces it.
-                Some(Received::Correction(layout)) => {
-                    let adopted =
-                        layout_switch::adopt(self, now, Adoption { layout, switched: false }, disk);
-                    if adopted {
-                        self.checks.on_replaced(now.mono, METADATA, &mut self.out);
-                    }
-                    adopted
+    fn install_metadata_snapshot(&mut self, now: Now, disk: &mut dyn Disk) -> bool {
+        let received =
+            self.with_metadata(now, |metadata, env| metadata.read_received_snapshot(env, disk));
+        let is_installed = match received {
+            // This node's layout differs from those of the other replicas, so the snapshot replaces it.
+            Some(ReceivedSnapshot::Correction(layout)) => {
+                let adopted =
+                    layout_switch::adopt(self, now, Adoption::within_cluster(layout), disk);
+                if adopted {
+                    self.replica_checks.on_replaced(now.mono, METADATA, &mut self.out);
                 }
-                Some(Received::Newer(layout)) => self.adopt_committed(now, layout, disk),
-                // The known layout contains everything in the snapshot, so there is nothing to store.
-                Some(Received::Covered) => true,
-                None => false,
-            };
+                adopted
+            }
+            Some(ReceivedSnapshot::Newer(layout)) => self.adopt_committed(now, layout, disk),
+            // The known layout contains everything in the snapshot, so there is nothing to store.
+            Some(ReceivedSnapshot::Covered) => true,
+            None => false,
+        };
 
         if is_installed && let Some(group) = self.groups.touch(METADATA) {
             // Tell Raft that the snapshot is installed, and that the received pieces of it can be removed.
@@ -126,14 +126,13 @@ impl Node {
     /// it is stored, and only `Cluster` and `causal` are told.
     fn adopt_committed(&mut self, now: Now, layout: Layout, disk: &mut dyn Disk) -> bool {
         if self.epoch() < layout.epoch {
-            // `switched: false` says that the node stays in the same cluster.
-            return layout_switch::adopt(self, now, Adoption { layout, switched: false }, disk);
+            return layout_switch::adopt(self, now, Adoption::within_cluster(layout), disk);
         }
 
         let mut batch = Batch::default();
         batch.put_record(LAYOUT, &layout);
         let Ok(at) = self.store.apply_always(&batch, disk) else { return false };
-        self.cluster.layout_updated(layout, at, &mut self.out);
+        self.cluster.on_report_stored(layout, at, &mut self.out);
         self.with_keyspaces(now, disk, |keyspaces, env| {
             env.causal(|env| keyspaces.causal.on_layout(env))
         });

@@ -114,7 +114,7 @@ pub(super) fn check(node: &Node) -> Result<(), NotReady> {
     if node.is_refilling {
         return Err(NotReady::Refilling);
     }
-    if let Some(member) = too_slow_member(node, layout) {
+    if let Some(member) = too_far_member(node, layout) {
         return Err(NotReady::TooFar { to: layout.name_of(member).into() });
     }
     check_replicas(node, layout)
@@ -122,7 +122,7 @@ pub(super) fn check(node: &Node) -> Result<(), NotReady> {
 
 /// Returns the layout, if this node is a member that stays.
 fn check_membership(cluster: &Cluster) -> Result<&Layout, NotReady> {
-    let Some(layout) = cluster.membership() else {
+    let Some(layout) = cluster.layout_as_member() else {
         let was_removed = cluster.layout().is_some();
         if was_removed {
             return Err(NotReady::Removed);
@@ -171,10 +171,11 @@ fn check_links(node: &Node, layout: &Layout) -> Result<(), NotReady> {
 
 /// Checks that the node's copies of the data and of the users are right and up to date.
 fn check_replicas(node: &Node, layout: &Layout) -> Result<(), NotReady> {
-    let Node { peers, groups, checks, keyspaces, .. } = node;
+    let Node { peers, groups, replica_checks, keyspaces, .. } = node;
 
     // The replicas of a Raft group regularly compare hashes of their data. This finds one that has come out wrong.
-    if let Some(group) = groups.iter().find(|group| checks.agreement(group.id()).is_wrong()) {
+    if let Some(group) = groups.iter().find(|group| replica_checks.agreement(group.id()).is_wrong())
+    {
         return Err(NotReady::ReplicaDiffers(group.id()));
     }
     if let Some(group) = groups.iter().find(|group| is_behind(group, groups, peers)) {
@@ -195,7 +196,7 @@ fn check_replicas(node: &Node, layout: &Layout) -> Result<(), NotReady> {
 
 /// A member that this node needs, and whose link is up but too slow for a request, while other nodes do better.
 /// A link is too slow if a round trip takes over three quarters of the request timeout.
-fn too_slow_member(node: &Node, layout: &Layout) -> Option<NodeId> {
+fn too_far_member(node: &Node, layout: &Layout) -> Option<NodeId> {
     let Node { peers, groups, settings, .. } = node;
     let limit = Micros(settings.span(Setting::RequestTimeoutMs).0 / 4 * 3);
     let far_members =

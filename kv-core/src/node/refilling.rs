@@ -13,7 +13,7 @@ use crate::raft::groups::Groups;
 /// Whether a node refills now. `Node::is_refilling` holds the previous result.
 pub(super) fn is_refilling(node: &Node) -> bool {
     let me = node.cluster.hello().replica();
-    let Some(layout) = node.cluster.membership() else { return false };
+    let Some(layout) = node.cluster.layout_as_member() else { return false };
     let was_refilling = node.is_refilling;
 
     // Any new member lacks copies at first. So a missing copy only prolongs a refill, and does not begin one.

@@ -55,14 +55,14 @@ pub fn renew(
     entropy: u64,
     disk: &mut dyn JobDisk,
 ) -> Result<(), OpenError> {
-    let failed = |error: DiskError| OpenError::Storage(storage::OpenError::Disk(error));
+    let as_open_error = |error: DiskError| OpenError::Storage(storage::OpenError::Disk(error));
     let attempt = || renewed_store(options, has_diverged, Incarnation(entropy), &*disk);
     // A single read may have returned wrong bytes, so an error counts only if a second attempt fails too.
-    match unless_lost(attempt().or_else(|_| attempt()))? {
+    match none_if_damaged(attempt().or_else(|_| attempt()))? {
         // The changes are in the store's memory already, so the batch to add is empty.
-        Some(store) => store.replace_log(&Batch::default(), disk).map_err(failed),
+        Some(store) => store.replace_log(&Batch::default(), disk).map_err(as_open_error),
         // The folder is too damaged to be renewed, or its node was removed.
-        None => remove_all(disk).map_err(failed),
+        None => remove_all(disk).map_err(as_open_error),
     }
 }
 
@@ -89,8 +89,9 @@ fn renewed_store(
         store.ignore_log();
     }
 
-    let identity: Option<Identity> = unless_lost(read(&mut store, disk, IDENTITY, "the identity"))?;
-    let mut layout: Option<Layout> = unless_lost(read(&mut store, disk, LAYOUT, "the layout"))?;
+    let identity: Option<Identity> =
+        none_if_damaged(read(&mut store, disk, IDENTITY, "the identity"))?;
+    let mut layout: Option<Layout> = none_if_damaged(read(&mut store, disk, LAYOUT, "the layout"))?;
 
     // Remove the records about the node itself, including its promise to let another node found the cluster, and the
     // progress of a restore. The identity and the layout are put back below if they are readable.
@@ -100,11 +101,12 @@ fn renewed_store(
     }
     batch.remove(StoppedReplica::key(METADATA));
     let settings =
-        unless_lost(read::<SettingsDocument>(&mut store, disk, SETTINGS, "the settings"))?;
+        none_if_damaged(read::<SettingsDocument>(&mut store, disk, SETTINGS, "the settings"))?;
     if settings.is_none() {
         batch.remove(SETTINGS); // The record may exist, but be damaged.
     }
 
+    // Without an identity, the id only serves to read the Raft logs below.
     let node =
         identity.as_ref().map(|identity| NodeId::of_name(&identity.name)).unwrap_or_default();
     if let Some(identity) = identity {
@@ -125,7 +127,7 @@ fn renewed_store(
 
     // A shard whose Raft log is damaged loses that log. A log that may contradict the other replicas is kept, but its
     // replica is marked as stopped.
-    for (shard, opened) in shards(Replica { node, incarnation }, &store, disk)? {
+    for (shard, opened) in open_shards(Replica { node, incarnation }, &store, disk)? {
         match opened {
             None => Group::remove(shard.group(), &mut batch),
             Some(opened) if has_diverged => {
@@ -144,7 +146,9 @@ fn renewed_store(
     // be renewed again at each start. So they are read on trial, and an error makes `renew` empty the folder.
     Counters::read(&store, disk, BootCount(0))
         .map_err(|fault| OpenError::Damaged("the counters", fault))?;
-    Checks::new(0).open(Mono(0), &mut Groups::default(), &store, disk)?;
+    let any_correlation = 0;
+    let any_time = Mono(0);
+    Checks::new(any_correlation).open(any_time, &mut Groups::default(), &store, disk)?;
     Ok(Some(store))
 }
 
@@ -182,7 +186,8 @@ pub(super) fn end_incarnation(
         batch.remove_range(CLOCKS, end_of(*CLOCKS));
     }
 
-    if let Some(mut state) = unless_lost(read::<State>(store, disk, CAUSAL, "the state of causal"))?
+    if let Some(mut state) =
+        none_if_damaged(read::<State>(store, disk, CAUSAL, "the state of causal"))?
     {
         state.give_up_membership();
         if seen_writes == SeenWrites::Forget {
@@ -194,7 +199,7 @@ pub(super) fn end_incarnation(
 }
 
 /// The shards in a store, each with its Raft log unless that is damaged.
-pub(super) fn shards(
+pub(super) fn open_shards(
     me: Replica,
     store: &Store,
     disk: &dyn Disk,
@@ -205,11 +210,13 @@ pub(super) fn shards(
         Opened::read(shard.group(), me, store, disk)
     };
     let shards = Opened::list(store, disk)?.into_iter().filter_map(ShardId::of_group);
-    shards.map(|shard| Ok((shard, unless_lost(open(shard).map_err(OpenError::from))?))).collect()
+    shards
+        .map(|shard| Ok((shard, none_if_damaged(open(shard).map_err(OpenError::from))?)))
+        .collect()
 }
 
 /// Treats a damaged record as missing. A disk that cannot be read at the moment stays an error.
-fn unless_lost<T>(read: Result<Option<T>, OpenError>) -> Result<Option<T>, OpenError> {
+fn none_if_damaged<T>(read: Result<Option<T>, OpenError>) -> Result<Option<T>, OpenError> {
     match read {
         Err(error) if error.loss().is_some() => Ok(None),
         read => read,

@@ -74,10 +74,10 @@ impl SettingsInForce {
         let new_replicas = asked.map(|&(_, n)| n).filter(|n| *n != current || is_moving);
         // Nothing is written if the cluster would refuse the new N.
         if let Some(replicas) = new_replicas {
-            env.cluster.check(&ClusterCommand::SetReplicas(replicas))?;
+            env.cluster.check_proposal(&ClusterCommand::SetReplicas(replicas))?;
         }
 
-        let at = self.choose(env, changes, disk)?;
+        let at = self.record_choices(env, changes, disk)?;
         // After a change of N, `cluster` answers the client. Otherwise, the answer leaves once the document is durable.
         match new_replicas {
             Some(replicas) => {
@@ -101,9 +101,9 @@ impl SettingsInForce {
 
     /// Computes the settings anew from the document and the layout, and passes them to the parts that keep copies.
     pub(super) fn refresh(&mut self, env: &mut Env<'_>) {
-        let default = self.values.get(Setting::Replicas);
-        // A node that is not a member has no layout, and keeps the N that it has.
-        let replicas = env.cluster.layout().map_or(default, |layout| layout.replicas);
+        let current = self.values.get(Setting::Replicas);
+        // A node without a layout keeps the N that it has.
+        let replicas = env.cluster.layout().map_or(current, |layout| layout.replicas);
         // The *scale* says how far this node lowers its built-in limits. It is not in the document, so it is kept.
         self.values = env.peers.settings().document().values(replicas).scaled(self.values.scale());
 
@@ -118,7 +118,7 @@ impl SettingsInForce {
     }
 
     /// Enters changes in the settings document, writes it and spreads it. Returns the position at which it is durable.
-    fn choose(
+    fn record_choices(
         &mut self,
         env: &mut Env<'_>,
         changes: &[(Setting, u64)],

@@ -6,7 +6,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Halt, Inspector, Node, NodeView, NotReady, readiness, step_aside};
+use super::{Halt, Inspector, Node, NodeView, NotReady, readiness, watchdog};
 use crate::model::id::{Epoch, NodeId};
 use crate::model::message::Hello;
 use crate::model::ring::layout::Layout;
@@ -93,7 +93,7 @@ impl Node {
 
         // `skips_hand_over` is an injected bug, and always false on a real node.
         (self.watchdog.is_stopping() && has_no_dependents && !can_hand_over_group)
-            || step_aside::skips_hand_over()
+            || watchdog::skips_hand_over()
     }
 
     /// Whether what [`Self::prepare_stop`] has begun is durable.

@@ -18,7 +18,7 @@ use alloc::collections::BTreeSet;
 use crate::io::outbox::Outbox;
 use crate::model::error::RequestError;
 use crate::model::event::EventKind;
-use crate::model::id::{LogPosition, RequestId};
+use crate::model::id::RequestId;
 use crate::model::request::Reply;
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::{self, Timer};
@@ -117,8 +117,7 @@ impl StoreMaintenance {
             Ok(Reply::Done)
         };
         for id in core::mem::take(&mut self.compactions) {
-            // With `START`, the reply waits for no sync.
-            out.reply(id, LogPosition::START, result.clone());
+            out.reply_at_once(id, result.clone());
         }
     }
 }

@@ -120,8 +120,10 @@ impl NodeView {
             let linked = has_path && detour.is_empty();
             PeerView { node, linked, detour, alive, silent, condition }
         });
-        let agreements = groups.iter().map(|group| (group.id(), node.checks.agreement(group.id())));
-        let repairs = cluster.membership().map(|layout| eventual.repairs(layout, reachable, now));
+        let agreements =
+            groups.iter().map(|group| (group.id(), node.replica_checks.agreement(group.id())));
+        let repairs =
+            cluster.layout_as_member().map(|layout| eventual.repairs(layout, reachable, now));
 
         Self {
             node: hello.node,

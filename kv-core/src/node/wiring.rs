@@ -19,12 +19,12 @@ use crate::storage::disk::Disk;
 use crate::strong::{self, Strong};
 
 impl Node {
-    pub(super) fn with_keyspaces<R>(
+    pub(super) fn with_keyspaces<Outcome>(
         &mut self,
         now: Now,
         disk: &mut dyn Disk,
-        run: impl FnOnce(&mut Keyspaces, &mut keyspaces::Env<'_>) -> R,
-    ) -> R {
+        run: impl FnOnce(&mut Keyspaces, &mut keyspaces::Env<'_>) -> Outcome,
+    ) -> Outcome {
         let mut env = keyspaces::Env {
             now,
             cluster: &self.cluster,
@@ -33,7 +33,7 @@ impl Node {
             folder_checks: &mut self.folder_checks,
             stalled: self.watchdog.is_stalled(),
             groups: &mut self.groups,
-            checks: &mut self.checks,
+            replica_checks: &mut self.replica_checks,
             rng: &mut self.rng,
             clock: &mut self.clock,
             pins: &mut self.pins,
@@ -56,13 +56,14 @@ impl Node {
         });
     }
 
-    pub(super) fn with_requests<R>(
+    pub(super) fn with_requests<Outcome>(
         &mut self,
         now: Now,
         disk: &dyn Disk,
-        run: impl FnOnce(&mut Requests, &mut requests::Env<'_>) -> R,
-    ) -> R {
-        let Self { requests, cluster, checks, folder_checks, settings, store, out, .. } = self;
+        run: impl FnOnce(&mut Requests, &mut requests::Env<'_>) -> Outcome,
+    ) -> Outcome {
+        let Self { requests, cluster, replica_checks, folder_checks, settings, store, out, .. } =
+            self;
         let mut env = requests::Env {
             now: now.mono,
             settings,
@@ -73,10 +74,10 @@ impl Node {
             // whether a request must wait for the checks of data folders, why it must be refused, and which keys must
             // be in memory before it begins.
             awaits_folders: &|request| folder_checks.holds_up(request),
-            refusal: &|request| inputs::reason_to_refuse(request, cluster, checks),
+            refusal: &|request| inputs::reason_to_refuse(request, cluster, replica_checks),
             lookups: &|work| {
                 cluster
-                    .membership()
+                    .layout_as_member()
                     .map(|layout| keyspaces::lookups(layout, work))
                     .unwrap_or_default()
             },
@@ -87,11 +88,14 @@ impl Node {
     /// Runs the routing of messages through other members. Its `Env` has a layout only while this node is a member.
     pub(super) fn with_detours(&mut self, run: impl FnOnce(&mut Detours, &mut detours::Env<'_>)) {
         let Self { detours, cluster, out, .. } = self;
-        run(detours, &mut detours::Env { me: cluster.hello(), layout: cluster.membership(), out });
+        run(
+            detours,
+            &mut detours::Env { me: cluster.hello(), layout: cluster.layout_as_member(), out },
+        );
     }
 
     /// Runs the comparison of Raft replicas. Does nothing if this node was never in a cluster.
-    pub(super) fn with_checks(
+    pub(super) fn with_replica_checks(
         &mut self,
         now: Now,
         disk: &mut dyn Disk,
@@ -103,19 +107,19 @@ impl Node {
         let now = now.mono;
         let me = self.cluster.hello().replica();
         let reachable = self.peers.reachable();
-        let Self { checks, settings, groups, store, out, .. } = self;
+        let Self { replica_checks, settings, groups, store, out, .. } = self;
         run(
-            checks,
+            replica_checks,
             &mut consistency_checks::Env { now, me, settings, reachable, groups, store, disk, out },
         );
     }
 
     /// Runs the checks that find outdated data folders.
-    pub(super) fn with_folder_checks<R>(
+    pub(super) fn with_folder_checks<Outcome>(
         &mut self,
         now: Now,
-        run: impl FnOnce(&mut FolderChecks, &mut outdated_folders::Env<'_>) -> R,
-    ) -> R {
+        run: impl FnOnce(&mut FolderChecks, &mut outdated_folders::Env<'_>) -> Outcome,
+    ) -> Outcome {
         let Self { folder_checks, cluster, store, out, .. } = self;
         let me = cluster.hello();
         let layout = cluster.layout();
@@ -131,42 +135,51 @@ impl Node {
         run(peers, &mut peers::Env { now, epoch: cluster.epoch(), settings, out });
     }
 
-    pub(super) fn with_settings<R>(
+    pub(super) fn with_settings<Outcome>(
         &mut self,
         now: Now,
-        run: impl FnOnce(&mut SettingsInForce, &mut settings::Env<'_>) -> R,
-    ) -> R {
+        run: impl FnOnce(&mut SettingsInForce, &mut settings::Env<'_>) -> Outcome,
+    ) -> Outcome {
         let Self { settings, cluster, peers, groups, store, out, .. } = self;
         run(settings, &mut settings::Env { now, cluster, peers, groups, store, out })
     }
 
-    pub(super) fn with_metadata<R>(
+    pub(super) fn with_metadata<Outcome>(
         &mut self,
         now: Now,
-        run: impl FnOnce(&mut Metadata, &mut metadata::Env<'_>) -> R,
-    ) -> R {
+        run: impl FnOnce(&mut Metadata, &mut metadata::Env<'_>) -> Outcome,
+    ) -> Outcome {
         let now = now.mono;
         let reachable = self.peers.reachable();
-        let Self { metadata, settings, cluster, groups, checks, store, out, .. } = self;
+        let Self { metadata, settings, cluster, groups, replica_checks, store, out, .. } = self;
         run(
             metadata,
-            &mut metadata::Env { now, settings, reachable, cluster, groups, checks, store, out },
+            &mut metadata::Env {
+                now,
+                settings,
+                reachable,
+                cluster,
+                groups,
+                replica_checks,
+                store,
+                out,
+            },
         )
     }
 
-    pub(super) fn with_admin<R>(
+    pub(super) fn with_admin<Outcome>(
         &mut self,
         now: Now,
         disk: &mut dyn Disk,
-        run: impl FnOnce(&mut Admin, &mut admin::Env<'_>) -> R,
-    ) -> R {
+        run: impl FnOnce(&mut Admin, &mut admin::Env<'_>) -> Outcome,
+    ) -> Outcome {
         let mut env = admin::Env {
             now,
             settings: &mut self.settings,
             cluster: &mut self.cluster,
             peers: &mut self.peers,
             groups: &mut self.groups,
-            checks: &mut self.checks,
+            replica_checks: &mut self.replica_checks,
             maintenance: &mut self.maintenance,
             pins: &mut self.pins,
             store: &mut self.store,

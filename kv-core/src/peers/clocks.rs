@@ -94,7 +94,7 @@ impl Clocks {
         let below = rank.checked_sub(1).and_then(time_of_other).unwrap_or(Wall(0));
         let above = time_of_other(rank).unwrap_or(Wall(u64::MAX));
         let time = now.wall.clamp(below, above);
-        if is_trusted(now.wall, time) { now.wall } else { time }
+        if is_close_to_median(now.wall, time) { now.wall } else { time }
     }
 
     /// By how many milliseconds this node's clock is ahead of most others, if it is wrong; negative if it is behind. If
@@ -116,7 +116,7 @@ impl Clocks {
     }
 }
 
-fn is_trusted(own: Wall, median: Wall) -> bool {
+fn is_close_to_median(own: Wall, median: Wall) -> bool {
     median.0.abs_diff(own.0) <= TOLERANCE.0 || is_injected(Bug::OwnClockTrusted)
 }
 

@@ -67,7 +67,7 @@ pub(crate) struct Detours {
     /// The detours that end at this node, or lead through it.
     open: BTreeMap<DetourId, Detour>,
     /// The members that this node reaches by a detour, and not by a link.
-    ends: BTreeMap<NodeId, End>,
+    far_ends: BTreeMap<NodeId, FarEnd>,
     /// Which neighbour has brought the latest heartbeat of each member. A search for that member goes there next.
     trails: Trails,
     /// The number in the id of the last detour that this node has opened.
@@ -90,7 +90,7 @@ struct Detour {
 
 /// The far end of a detour that begins at this node.
 #[derive(Clone, Debug)]
-struct End {
+struct FarEnd {
     peer: Hello,
     /// The detour on which this node sends.
     id: DetourId,
@@ -142,7 +142,7 @@ impl Detours {
         Self {
             links: BTreeMap::new(),
             open: BTreeMap::new(),
-            ends: BTreeMap::new(),
+            far_ends: BTreeMap::new(),
             trails: Trails::default(),
             last_number: correlation_base(me.incarnation, me.boot),
             changes: VecDeque::new(),
@@ -157,7 +157,7 @@ impl Detours {
 
     /// The members through which this node reaches another one. There are none unless it takes a detour.
     pub(crate) fn between(&self, peer: NodeId) -> &[NodeId] {
-        let Some(end) = self.ends.get(&peer) else { return &[] };
+        let Some(end) = self.far_ends.get(&peer) else { return &[] };
         let Some(detour) = self.open.get(&end.id) else { return &[] };
         detour.ahead().split_last().map_or(&[], |(_, between)| between)
     }
@@ -166,7 +166,7 @@ impl Detours {
     /// member on the path. Any other output is returned as it is.
     pub(crate) fn divert(&self, mut output: Output) -> Output {
         if let Output::Send { lane, envelope } = &mut output
-            && let Some(end) = self.ends.get(&envelope.to)
+            && let Some(end) = self.far_ends.get(&envelope.to)
             && let Some(&next) = self.between(envelope.to).first()
         {
             let message = DetourMessage::Pass(end.id, Cargo::of(*lane, envelope));
@@ -182,10 +182,10 @@ impl Detours {
     pub(crate) fn on_link(&mut self, env: &mut Env<'_>, peer: Hello, up: bool) {
         let node = peer.node;
         let replaces_detour =
-            up && self.ends.get(&node).is_some_and(|end| is_same_process(&end.peer, &peer));
+            up && self.far_ends.get(&node).is_some_and(|end| is_same_process(&end.peer, &peer));
         if replaces_detour {
             // The peer stays reachable, so the protocols see no new link. Only the loads of the detour no longer apply.
-            self.ends.remove(&node);
+            self.far_ends.remove(&node);
             self.changes.push_back(Change::Direct(node));
             self.changes.extend([Load::Crowded, Load::Congested].map(|load| Change::Load {
                 peer: node,
@@ -195,7 +195,7 @@ impl Detours {
         } else {
             // The link has gone down, or leads to a process that no detour reaches, such as a peer that has restarted.
             // Either way, any detour to the peer ends.
-            self.close_all(env, node);
+            self.close_all_to(env, node);
             self.changes.push_back(Change::Link { peer, up });
         }
 
@@ -204,7 +204,7 @@ impl Detours {
         } else {
             // The detours that led over this link end, and the peer itself may now need one.
             self.links.remove(&node);
-            self.pass_on_all(env, node, &Cargo::Close);
+            self.relay_on_all(env, node, &Cargo::Close);
             self.seek(env, node);
         }
     }
@@ -215,7 +215,7 @@ impl Detours {
             insert_or_remove(loads, load, has_load);
         }
         self.changes.push_back(Change::Load { peer, load, has_load });
-        self.pass_on_all(env, peer, &Cargo::Load(env.me.node, load, has_load));
+        self.relay_on_all(env, peer, &Cargo::Load(env.me.node, load, has_load));
     }
 
     /// Handles a message about a detour.
@@ -227,7 +227,7 @@ impl Detours {
             DetourMessage::Open { id, search, target } => {
                 self.on_open(env, Some(from), id, search, target);
             }
-            DetourMessage::Pass(id, cargo) => self.pass(env, from, id, cargo),
+            DetourMessage::Pass(id, cargo) => self.relay(env, from, id, cargo),
         }
     }
 
@@ -238,33 +238,33 @@ impl Detours {
         let neighbours = detour.neighbours();
         self.open.insert(id, detour);
         if let Some(peer) = peer
-            && let Entry::Vacant(place) = self.ends.entry(peer.node)
+            && let Entry::Vacant(place) = self.far_ends.entry(peer.node)
         {
-            place.insert(End { peer: peer.clone(), id, loads: BTreeSet::new() });
+            place.insert(FarEnd { peer: peer.clone(), id, loads: BTreeSet::new() });
             self.changes.push_back(Change::Link { peer, up: true });
         }
 
         // The ends must learn of the loads that this node's links on the detour already have. Take the detour n1, n2,
         // n3, with a load on the link from n2 to n3. It is n1 that sends over this link. So n2 handles the report as
-        // if it had come from n3, and `pass` sends it on to n1.
+        // if it had come from n3, and `relay` sends it on to n1.
         for node in neighbours.into_iter().flatten() {
             for load in self.links.get(&node).cloned().unwrap_or_default() {
                 let has_load = true;
-                self.pass(env, node, id, Cargo::Load(env.me.node, load, has_load));
+                self.relay(env, node, id, Cargo::Load(env.me.node, load, has_load));
             }
         }
     }
 
     /// Acts as if the neighbour `from` had sent this cargo on each detour that leads through it.
-    fn pass_on_all(&mut self, env: &mut Env<'_>, from: NodeId, cargo: &Cargo) {
+    fn relay_on_all(&mut self, env: &mut Env<'_>, from: NodeId, cargo: &Cargo) {
         let through = self.open.iter().filter(|(_, detour)| detour.has_neighbour(from));
         for id in through.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.pass(env, from, id, cargo.clone());
+            self.relay(env, from, id, cargo.clone());
         }
     }
 
     /// Passes on what has come along a detour, or receives it if the detour ends here.
-    fn pass(&mut self, env: &mut Env<'_>, from: NodeId, id: DetourId, cargo: Cargo) {
+    fn relay(&mut self, env: &mut Env<'_>, from: NodeId, id: DetourId, cargo: Cargo) {
         let Some(detour) = self.open.get(&id).filter(|detour| detour.has_neighbour(from)) else {
             // The detour is unknown, so the sender is told to close it, but only after a message on the urgent lane. A
             // link has two queues, or lanes, and detours are opened on the urgent one. A message on the other lane may
@@ -289,7 +289,7 @@ impl Detours {
 
     /// Handles cargo that has reached this node as the end of a detour. `peer` is at the other end.
     fn receive(&mut self, env: &mut Env<'_>, peer: NodeId, id: DetourId, cargo: &Cargo) {
-        match (cargo, self.ends.get_mut(&peer)) {
+        match (cargo, self.far_ends.get_mut(&peer)) {
             (Cargo::Message { .. }, _) => {
                 match cargo.unpack().filter(|envelope| envelope.from == peer) {
                     Some(envelope) => self.changes.push_back(Change::Arrived(Box::new(envelope))),
@@ -302,20 +302,20 @@ impl Detours {
                 self.changes.push_back(Change::Load { peer, load, has_load: any_has_load });
             }
             // Even if this node sends on another detour, the peer may have used this one, and messages may be lost.
-            (Cargo::Close, Some(_)) => self.close_all(env, peer),
+            (Cargo::Close, Some(_)) => self.close_all_to(env, peer),
             // A load matters only on the detour on which this node sends. A close needs no action if it sends on none.
             _ => {}
         }
     }
 
     /// Closes all detours between this node and another one.
-    fn close_all(&mut self, env: &mut Env<'_>, peer: NodeId) {
+    fn close_all_to(&mut self, env: &mut Env<'_>, peer: NodeId) {
         for (id, detour) in self.open.extract_if(.., |_, detour| detour.far_end() == Some(peer)) {
             for next in detour.neighbours().into_iter().flatten() {
                 send(env, next, DetourMessage::Pass(id, Cargo::Close));
             }
         }
-        if let Some(End { peer, .. }) = self.ends.remove(&peer) {
+        if let Some(FarEnd { peer, .. }) = self.far_ends.remove(&peer) {
             self.changes.push_back(Change::Link { peer, up: false });
         }
     }

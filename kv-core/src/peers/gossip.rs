@@ -61,11 +61,11 @@ pub struct Gossip {
 pub(super) struct Peer {
     pub(super) latest: Heartbeat,
     /// When the heartbeat last grew, or when the member became known.
-    renewed: Mono,
+    silent_since: Mono,
     /// The silence that the peer's own settings allow; zero until it has sent them.
     requested_silence: Micros,
-    /// Whether the member is trusted.
-    pub(super) alive: bool,
+    /// Whether the member is not suspected.
+    pub(super) is_trusted: bool,
 }
 
 impl Peer {
@@ -74,9 +74,9 @@ impl Peer {
         // A heartbeat reaches most members through others. Each doubling of the cluster adds about one hop: none up to
         // 7 peers, one from 8 on, two from 16 on.
         let extra_hops = (peers as u64 / (FAN_OUT + 1)).max(1).ilog2();
-        let spreading = u64::from(extra_hops) * settings.span(Setting::GossipIntervalMs).0;
+        let time_to_spread = u64::from(extra_hops) * settings.span(Setting::GossipIntervalMs).0;
         let allowed = settings.span(Setting::GossipAllowedMs).max(self.requested_silence);
-        Micros(allowed.0.saturating_add(spreading))
+        Micros(allowed.0.saturating_add(time_to_spread))
     }
 }
 
@@ -112,9 +112,9 @@ impl Gossip {
         let peers = self.peers.len();
         let mut suspected = Vec::new();
         for (node, peer) in self.peers.iter_mut() {
-            let silent = now - peer.renewed;
-            if peer.alive && silent > peer.allowed_silence(peers, settings) {
-                peer.alive = false;
+            let silent = now - peer.silent_since;
+            if peer.is_trusted && silent > peer.allowed_silence(peers, settings) {
+                peer.is_trusted = false;
                 suspected.push(node);
                 out.event(EventKind::Suspected { node, silent });
             }
@@ -132,7 +132,7 @@ impl Gossip {
     ) -> Vec<NodeId> {
         let interval = settings.span(Setting::GossipIntervalMs);
         let silence = Micros(PARTNER_SILENCE_INTERVALS * interval.0);
-        let is_heard = |peer: &Peer| self.last_round - peer.renewed <= silence;
+        let is_heard = |peer: &Peer| self.last_round - peer.silent_since <= silence;
         let is_up = |node| reachable.contains(&node) && self.peers.get(node).is_some_and(is_heard);
         self.receivers.choose(self.me, linked, is_up, &mut self.rng)
     }
@@ -171,9 +171,9 @@ impl Gossip {
 
             has_changed |= peer.latest.condition != beat.condition;
             peer.latest = *beat;
-            peer.renewed = now;
-            if !peer.alive {
-                peer.alive = true;
+            peer.silent_since = now;
+            if !peer.is_trusted {
+                peer.is_trusted = true;
                 has_changed = true;
                 out.event(EventKind::Trusted(beat.node));
             }
@@ -193,7 +193,7 @@ impl Gossip {
         let stalled = (now - self.last_round).0.saturating_sub(2 * interval.0);
         if stalled > 0 {
             for (_, peer) in self.peers.iter_mut() {
-                peer.renewed = (peer.renewed + Micros(stalled)).min(now);
+                peer.silent_since = (peer.silent_since + Micros(stalled)).min(now);
             }
         }
         self.last_round = now;
@@ -231,7 +231,7 @@ impl Gossip {
             };
             self.peers.get_or_insert(
                 node,
-                Peer { latest, renewed: now, requested_silence: Micros(0), alive: true },
+                Peer { latest, silent_since: now, requested_silence: Micros(0), is_trusted: true },
             );
         }
         self.receivers.adopt(layout, settings);
@@ -256,14 +256,14 @@ impl Gossip {
 
         // A shorter limit applies only to silence that begins now.
         if is_shorter {
-            for (_, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.alive) {
-                peer.renewed = now;
+            for (_, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.is_trusted) {
+                peer.silent_since = now;
             }
         }
 
-        let soonest = now + settings.span(Setting::GossipIntervalMs);
-        if self.round_timer.deadline().is_some_and(|deadline| deadline > soonest) {
-            self.round_timer.set(soonest);
+        let latest_next_round = now + settings.span(Setting::GossipIntervalMs);
+        if self.round_timer.deadline().is_some_and(|deadline| deadline > latest_next_round) {
+            self.round_timer.set(latest_next_round);
         }
     }
 
@@ -280,8 +280,8 @@ impl Gossip {
 
     /// Sends this node's heartbeats to a member in the next rounds, even if it is no partner. Does nothing in a small
     /// cluster.
-    pub(super) fn include(&mut self, node: NodeId) {
-        self.receivers.inform(self.me, node);
+    pub(super) fn add_receiver(&mut self, node: NodeId) {
+        self.receivers.add_uninformed(self.me, node);
     }
 }
 
@@ -290,7 +290,7 @@ impl Gossip {
     /// Whether a member is not suspected. That does not imply that a link to it is up, or that it accepts work.
     #[must_use]
     pub fn is_trusted(&self, node: NodeId) -> bool {
-        node == self.me.node || self.peers.get(node).is_some_and(|peer| peer.alive)
+        node == self.me.node || self.peers.get(node).is_some_and(|peer| peer.is_trusted)
     }
 
     /// What a member has last said about itself.
@@ -309,9 +309,9 @@ impl Gossip {
         let row = move |(node, peer): (NodeId, &Peer)| HeartbeatView {
             node,
             version: peer.latest.version,
-            silent: now - peer.renewed,
+            silent: now - peer.silent_since,
             allowed: peer.allowed_silence(self.peers.len(), settings),
-            alive: peer.alive,
+            alive: peer.is_trusted,
         };
         let own = HeartbeatView {
             node: self.me.node,
@@ -336,7 +336,7 @@ impl Gossip {
     }
 
     /// Whether a node is one of the other members.
-    pub(super) fn knows(&self, node: NodeId) -> bool {
+    pub(super) fn is_other_member(&self, node: NodeId) -> bool {
         self.peers.contains(node)
     }
 

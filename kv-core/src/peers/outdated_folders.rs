@@ -82,8 +82,8 @@ pub struct FolderChecks {
     /// The links that have just been opened, and that [`Self::next_link`] has yet to hand to the protocols.
     newly_opened: Vec<NodeId>,
     /// The members that have not checked this node's folder since it started, each with its incarnation at that start.
-    unheard: BTreeMap<NodeId, Incarnation>,
-    /// The nodes that have checked this node's folder and found nothing missing. While some members are unheard,
+    members_yet_to_check: BTreeMap<NodeId, Incarnation>,
+    /// The nodes that have checked this node's folder and found nothing missing. While other members have yet to,
     /// `UncheckedStart` derives the node's provisional name for writes from these nodes.
     witnesses: BTreeMap<NodeId, Incarnation>,
     /// Ends the phases of the start.
@@ -150,7 +150,7 @@ impl FolderChecks {
     /// Creates the checks of a node that has just been opened.
     #[must_use]
     pub fn new(record: Record, now: Mono, me: &Hello, layout: Option<&Layout>) -> Self {
-        let unheard: BTreeMap<NodeId, Incarnation> = layout
+        let members_yet_to_check: BTreeMap<NodeId, Incarnation> = layout
             .into_iter()
             .flat_map(|layout| &layout.members)
             .filter(|(node, _)| **node != me.node)
@@ -158,12 +158,11 @@ impl FolderChecks {
             .collect();
 
         // Only a member that knows of others waits for their checks.
-        let mut phase = Phase::Running;
-        let mut start_timer = Timer::default();
-        if !unheard.is_empty() {
-            phase = Phase::Opening;
-            start_timer.set(now);
-        }
+        let (phase, start_timer) = if members_yet_to_check.is_empty() {
+            (Phase::Running, Timer::default())
+        } else {
+            (Phase::Opening, Timer::at(now))
+        };
 
         Self {
             record,
@@ -172,7 +171,7 @@ impl FolderChecks {
             links: BTreeMap::new(),
             known_strays: BTreeMap::new(),
             newly_opened: Vec::new(),
-            unheard,
+            members_yet_to_check,
             witnesses: BTreeMap::new(),
             start_timer,
             ask_timer: Timer::default(),
@@ -207,12 +206,12 @@ impl FolderChecks {
     ///
     /// The call also stops waiting for nodes that are no longer members.
     pub fn unchecked_start(&mut self, layout: &Layout) -> Option<UncheckedStart<'_>> {
-        if self.unheard.is_empty() {
+        if self.members_yet_to_check.is_empty() {
             return None;
         }
 
-        self.unheard.retain(|node, incarnation| layout.is_member(*node, *incarnation));
-        if self.unheard.is_empty() {
+        self.members_yet_to_check.retain(|node, incarnation| layout.is_member(*node, *incarnation));
+        if self.members_yet_to_check.is_empty() {
             return None;
         }
         Some(UncheckedStart { id: self.record.start_id()?, witnesses: &self.witnesses })
@@ -244,8 +243,8 @@ impl FolderChecks {
     /// Begins the check of a new link. Two new folders need none, because they have no past.
     pub fn on_link_up(&mut self, env: &mut Env<'_>, peer: Hello) {
         let node = peer.node;
-        let can_check = checks_folders(&peer);
-        let is_unknown = is_new(&peer) && self.record.mark(peer.replica()).is_none();
+        let can_check = release_checks_folders(&peer);
+        let is_unknown = has_new_folder(&peer) && self.record.mark(peer.replica()).is_none();
         if can_check && is_unknown {
             // A new folder has promised nothing yet, so its mark is batch 0 of its first start. The id of that start is
             // always the folder's incarnation, so no check is needed to learn it.
@@ -254,7 +253,7 @@ impl FolderChecks {
         }
         self.links.insert(node, Link { peer, state: LinkState::Unchecked });
 
-        let are_both_new = is_unknown && is_new(env.me);
+        let are_both_new = is_unknown && has_new_folder(env.me);
         if can_check && !are_both_new {
             self.send_check(env, node);
         }
@@ -263,7 +262,7 @@ impl FolderChecks {
         if can_check && !is_unknown {
             self.ask_timer.set_by(env.now + CHECK_WAIT);
         } else {
-            self.open(node);
+            self.open_link(node);
             self.end_start_if_checked(env);
         }
     }
@@ -287,7 +286,7 @@ impl FolderChecks {
             return false;
         }
 
-        if checks_folders(&link.peer) {
+        if release_checks_folders(&link.peer) {
             let sender = Replica { node: envelope.from, incarnation: envelope.incarnation };
             self.record.raise_mark(sender, envelope.id.durable_seq());
             self.save_later(now);
@@ -319,7 +318,7 @@ impl FolderChecks {
         }
 
         match self.judge(from, check, proof) {
-            LinkState::Passed => self.pass(env.now, from, current_start),
+            LinkState::Passed => self.on_passed(env.now, from, current_start),
             new_state => {
                 if new_state == LinkState::Outdated && state != LinkState::Outdated {
                     env.out.event(EventKind::PeerOutdated(from.node));
@@ -348,12 +347,12 @@ impl FolderChecks {
     }
 
     /// Goes on with a link whose two folders have passed. From now on, the mark refers to the peer's current start.
-    fn pass(&mut self, now: Mono, peer: Replica, current_start: &Start) {
+    fn on_passed(&mut self, now: Mono, peer: Replica, current_start: &Start) {
         let seq = self.record.mark(peer).map_or(0, |mark| mark.seq);
         self.record.set_mark(peer, Mark { boot: current_start.boot, start: current_start.id, seq });
         self.save_later(now);
         match self.phase {
-            Phase::Running => self.open(peer.node),
+            Phase::Running => self.open_link(peer.node),
             Phase::Opening | Phase::Waiting => self.set_state(peer.node, LinkState::Passed),
         }
     }
@@ -469,8 +468,8 @@ impl FolderChecks {
         }
 
         if self.ask_timer.take_due(env.now) {
-            let is_unsettled = |state| !matches!(state, LinkState::Passed | LinkState::Open);
-            for node in self.nodes_where(is_unsettled) {
+            let has_not_passed = |state| !matches!(state, LinkState::Passed | LinkState::Open);
+            for node in self.nodes_where(has_not_passed) {
                 self.send_on_both_lanes(env, node, Answer::Wanted);
                 self.ask_timer.set(env.now + CHECK_WAIT);
             }
@@ -534,12 +533,12 @@ impl FolderChecks {
         }
 
         for node in self.nodes_where(|_| true) {
-            if self.peer(node).is_some_and(checks_folders) {
+            if self.peer(node).is_some_and(release_checks_folders) {
                 self.send_check(env, node);
             }
         }
         for node in self.nodes_where(|state| state == LinkState::Passed) {
-            self.open(node);
+            self.open_link(node);
         }
     }
 
@@ -565,15 +564,15 @@ impl FolderChecks {
     }
 
     /// Gives a link to the protocols.
-    fn open(&mut self, node: NodeId) {
+    fn open_link(&mut self, node: NodeId) {
         self.set_state(node, LinkState::Open);
         self.newly_opened.push(node);
         self.known_strays.remove(&node);
 
         // Witnesses are needed only while some member has yet to check this node's folder.
-        self.unheard.remove(&node);
+        self.members_yet_to_check.remove(&node);
         if let Some(Link { peer, .. }) = self.links.get(&node)
-            && !self.unheard.is_empty()
+            && !self.members_yet_to_check.is_empty()
         {
             self.witnesses.insert(node, peer.incarnation);
         }
@@ -593,11 +592,11 @@ impl FolderChecks {
 
 /// Whether a node's release takes part in the checks. A node that is too old gets its link unchecked, so that its join
 /// is refused with a reason.
-fn checks_folders(node: &Hello) -> bool {
+fn release_checks_folders(node: &Hello) -> bool {
     ClusterVersion::OLDEST <= node.release.newest
 }
 
 /// Whether a node runs on its folder for the first time, and is in no cluster yet.
-fn is_new(node: &Hello) -> bool {
+fn has_new_folder(node: &Hello) -> bool {
     node.boot == BootCount(1) && node.cluster.is_none()
 }

@@ -41,7 +41,7 @@ const REPORT_LIFETIME: Micros = Micros::from_millis(10_000);
 const SAMPLING_PERIOD: Micros = Micros::from_millis(15_000);
 
 /// In how many of the last 32 seconds a member may hold back writes without becoming the straggler.
-const HOLDS_MAX: u32 = 3;
+const HOLDING_SECONDS_MAX: u32 = 3;
 
 /// A straggler has held back writes in more seconds than any other member, by more than this factor. With 9 such
 /// seconds, a member is the straggler only if no other has more than 2.
@@ -51,7 +51,7 @@ const STRAGGLER_FACTOR: u32 = 3;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Performance {
     /// How long this node's syncs have taken, and how late its timers were.
-    own: Delays,
+    own_delays: Delays,
     peers: Pairs<NodeId, Peer>,
     /// The ceilings of the measured links, ascending.
     ceilings: Vec<LinkCeiling>,
@@ -78,13 +78,13 @@ struct LinkCeiling {
 struct Peer {
     link: RoundTrips,
     /// The seconds in which the member held back writes, because it was congested or behind.
-    holds: Seconds,
-    report: Option<Report>,
+    holding_seconds: Seconds,
+    report: Option<ReportedTiming>,
 }
 
 /// The times that a member has last sent.
 #[derive(Clone, Copy, Debug)]
-struct Report {
+struct ReportedTiming {
     timing: Timing,
     arrived: Mono,
 }
@@ -137,12 +137,12 @@ impl Performance {
 
     /// Notes how long a sync has taken, or how late a timer was.
     pub(super) fn note_own_delay(&mut self, delay: Micros) {
-        self.own.note(millis(delay));
+        self.own_delays.note(millis(delay));
     }
 
     /// Notes that this member's own work does not go on at all.
     pub(super) fn note_own_stall(&mut self) {
-        self.own.note(LOSS);
+        self.own_delays.note(LOSS);
     }
 
     /// Notes that the link to a member has gone down, or that the member has fallen silent.
@@ -153,9 +153,9 @@ impl Performance {
     }
 
     /// Notes that a member holds back writes now, because its link or its disk cannot take more of them.
-    pub(super) fn note_hold(&mut self, node: NodeId, is_link_at_fault: bool) {
+    pub(super) fn note_held_back_writes(&mut self, node: NodeId, is_link_at_fault: bool) {
         let peer = self.peers.get_or_insert(node, Peer::default());
-        peer.holds.note();
+        peer.holding_seconds.note();
         if is_link_at_fault {
             peer.link.note_congestion();
         }
@@ -168,14 +168,14 @@ impl Performance {
         let other_links = others().nth(others().count() / 2).map_or(0, |ceiling| ceiling.delay);
 
         let probe = self.peers.get_or_insert(to, Peer::default()).link.next_probe(now);
-        Timing { probe, disk: self.own.ceiling(), other_links }
+        Timing { probe, disk: self.own_delays.ceiling(), other_links }
     }
 
     /// Takes in the report that has come with a member's heartbeats.
     pub(super) fn on_timing(&mut self, now: Mono, from: NodeId, timing: Timing) {
         let peer = self.peers.get_or_insert(from, Peer::default());
         peer.link.on_probe(now, timing.probe);
-        peer.report = Some(Report { timing, arrived: now });
+        peer.report = Some(ReportedTiming { timing, arrived: now });
     }
 }
 
@@ -212,10 +212,10 @@ impl Performance {
         }
 
         self.second = second;
-        self.own.next_second();
+        self.own_delays.next_second();
         for (_, peer) in self.peers.iter_mut() {
             peer.link.next_second();
-            peer.holds.next_second();
+            peer.holding_seconds.next_second();
         }
     }
 
@@ -237,8 +237,8 @@ impl Performance {
         let lossy_seconds: usize = self.peers.values().map(|peer| peer.link.lossy_seconds()).sum();
         // The links are lossy on average if they have had `REPEATS` lossy seconds each.
         let are_links_lossy = lossy_seconds >= REPEATS * self.peers.len();
-        let own_delay = self.own.repeated();
-        let own_ceiling = self.own.ceiling();
+        let own_disk = self.own_delays.repeated();
+        let own_ceiling = self.own_delays.ceiling();
 
         let mut comparison = Comparison::default();
         self.faster_disks.clear();
@@ -250,7 +250,7 @@ impl Performance {
             }
 
             comparison.compared += 1;
-            if peer.does_better(theirs, own_delay, are_links_lossy) {
+            if peer.does_better(theirs, own_disk, are_links_lossy) {
                 comparison.better += 1;
             }
 
@@ -258,7 +258,7 @@ impl Performance {
             // peer's other links were at least as long as its link to this node.
             let if_as_far =
                 Timing { other_links: theirs.other_links.max(peer.link.shortest()), ..theirs };
-            if peer.does_better(if_as_far, own_delay, are_links_lossy) {
+            if peer.does_better(if_as_far, own_disk, are_links_lossy) {
                 comparison.better_despite_distance += 1;
             }
 
@@ -309,23 +309,26 @@ impl Performance {
 
     /// The members whose links have broken more than once lately. Such a member may keep restarting, and would then not
     /// remember its trouble and report it.
-    pub(super) fn unsteady(&self) -> impl Iterator<Item = NodeId> {
+    pub(super) fn members_with_breaking_links(&self) -> impl Iterator<Item = NodeId> {
         self.peers.iter().filter(|(_, peer)| peer.link.keeps_breaking()).map(|(node, _)| node)
     }
 
     /// The member that has held back writes for too long, if it is the only one. If others do that too, the load is
     /// too high, and must wait.
     pub(super) fn straggler(&self) -> Option<NodeId> {
-        let (node, worst) = self.peers.iter().max_by_key(|(_, peer)| peer.holds.count())?;
-        let holds = worst.holds.count();
-        if holds <= HOLDS_MAX {
+        let (node, worst) =
+            self.peers.iter().max_by_key(|(_, peer)| peer.holding_seconds.count())?;
+        let worst_seconds = worst.holding_seconds.count();
+        if worst_seconds <= HOLDING_SECONDS_MAX {
             return None;
         }
 
         // Count the members that have held back writes about as often as the worst one, including that one.
-        let alike =
-            self.peers.values().filter(|peer| holds <= STRAGGLER_FACTOR * peer.holds.count());
-        let is_alone = alike.count() == 1;
+        let similar_members = self
+            .peers
+            .values()
+            .filter(|peer| worst_seconds <= STRAGGLER_FACTOR * peer.holding_seconds.count());
+        let is_alone = similar_members.count() == 1;
         if is_alone { Some(node) } else { None }
     }
 
@@ -339,7 +342,8 @@ impl Performance {
 
     fn has_lossy_link(&self, now: Mono, node: NodeId, peer: &Peer) -> bool {
         // A link that is full, keeps breaking, or has just become slow, is not reported as lossy.
-        if peer.holds.count() > 0 || peer.link.keeps_breaking() || !peer.link.is_erratic() {
+        if peer.holding_seconds.count() > 0 || peer.link.keeps_breaking() || !peer.link.is_erratic()
+        {
             return false;
         }
 
@@ -418,7 +422,7 @@ mod tests {
             let mut performance = Performance::default();
             for second in 0..seconds {
                 performance.review(Mono(second * 1_000_000), |_| false);
-                (0..holders).for_each(|node| performance.note_hold(NodeId(node), true));
+                (0..holders).for_each(|node| performance.note_held_back_writes(NodeId(node), true));
             }
             performance.straggler()
         };

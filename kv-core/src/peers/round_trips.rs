@@ -14,11 +14,11 @@ use crate::model::message::gossip::{Millis, Probe};
 use crate::model::time::{Micros, Mono};
 
 /// Up to this many probes lost in a row count as losses. A longer gap counts as a break of the link.
-const LOST_MAX: u8 = 3;
+const LOST_IN_A_ROW_MAX: u8 = 3;
 
 /// A probe is not echoed if it has been kept for longer than this. The two clocks may run at different speeds, and the
 /// error that this causes in the round trip grows with the time kept.
-const KEPT_MAX: Micros = Micros::from_millis(5_000);
+const ECHO_DELAY_MAX: Micros = Micros::from_millis(5_000);
 
 /// If TCP has to send a packet again, that delays a message by at least this much.
 pub(super) const RETRANSMISSION_MS: Millis = 25;
@@ -63,7 +63,7 @@ impl RoundTrips {
     /// Creates the probe to send with the next heartbeats.
     pub(super) fn next_probe(&mut self, now: Mono) -> Probe {
         self.last_sent_number = self.last_sent_number.wrapping_add(1);
-        let received = self.received.filter(|received| now - received.at <= KEPT_MAX);
+        let received = self.received.filter(|received| now - received.at <= ECHO_DELAY_MAX);
         Probe {
             number: self.last_sent_number,
             sent: now,
@@ -80,7 +80,7 @@ impl RoundTrips {
             // After probe 5, probe 8 shows that 2 were lost. The numbers wrap around, so a late probe 4 shows a gap of
             // 254, just like a long break. Only the time of sending tells these two cases apart.
             let lost_incoming = probe.number.wrapping_sub(last.number).wrapping_sub(1);
-            if lost_incoming <= LOST_MAX {
+            if lost_incoming <= LOST_IN_A_ROW_MAX {
                 // The member counts the probes of this node that it has missed. The increase is the new losses.
                 let lost_outgoing = probe.missed.wrapping_sub(last.missed);
                 self.note_losses(lost_incoming, lost_outgoing);
@@ -108,7 +108,7 @@ impl RoundTrips {
         self.missed = self.missed.wrapping_add(incoming);
         self.delays.note_losses(incoming);
         // The caller has checked `incoming` against the limit. `outgoing` is the member's report, so it is capped here.
-        self.delays.note_losses(outgoing.min(LOST_MAX));
+        self.delays.note_losses(outgoing.min(LOST_IN_A_ROW_MAX));
         if incoming > 0 || outgoing > 0 {
             self.spikes.note();
         }

@@ -88,6 +88,6 @@ impl SharedSettings {
     fn send_document(&self, to: NodeId, answer: Answer, out: &mut Outbox) {
         let document = self.document.clone();
         let answer = answer == Answer::Wanted;
-        out.send(to, None, self.written_at, GossipMessage::SettingsAre { document, answer });
+        out.send_after(to, self.written_at, GossipMessage::SettingsAre { document, answer });
     }
 }

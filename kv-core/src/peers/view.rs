@@ -169,11 +169,12 @@ impl View {
         self.linked_members = gossip.members().map(|(node, _)| node).filter(is_linked).collect();
         self.full = members_where(|peer| peer.latest.condition == Condition::Full).collect();
         self.stopping =
-            members_where(|peer| peer.alive && peer.latest.condition == Condition::Stopping)
+            members_where(|peer| peer.is_trusted && peer.latest.condition == Condition::Stopping)
                 .collect();
-        self.reachable = members_where(|peer| peer.alive && peer.latest.condition.takes_work())
-            .filter(is_linked)
-            .collect();
+        self.reachable =
+            members_where(|peer| peer.is_trusted && peer.latest.condition.takes_work())
+                .filter(is_linked)
+                .collect();
 
         let is_slow = |node: &NodeId| {
             self.congested.contains(node) || gossip.condition(*node) == Condition::Behind
@@ -187,8 +188,9 @@ impl View {
         let members_with_me = gossip.members().count() + 1;
         let reaches_majority = members_with_me < 2 * self.reachable.len();
         if !reaches_majority {
-            let isolated =
-                members_where(|peer| peer.alive && peer.latest.condition == Condition::Isolated);
+            let isolated = members_where(|peer| {
+                peer.is_trusted && peer.latest.condition == Condition::Isolated
+            });
             self.reachable.extend(isolated.filter(is_linked));
         }
 
@@ -203,7 +205,7 @@ impl View {
             let is_crowded_alone =
                 self.crowded.contains(&node) && performance.straggler() == Some(node);
             let is_link_at_fault = is_crowded_alone || self.congested.contains(&node);
-            performance.note_hold(node, is_link_at_fault);
+            performance.note_held_back_writes(node, is_link_at_fault);
         }
 
         // Usually, a member becomes the straggler by holding back writes for some seconds. If the only slow member is
@@ -223,7 +225,6 @@ impl View {
         };
         let self_reported =
             gossip.members().filter(|(node, peer)| is_impaired(*node, peer)).map(|(node, _)| node);
-        // The unsteady members are those whose links keep breaking.
-        self.impaired = self_reported.chain(performance.unsteady()).collect();
+        self.impaired = self_reported.chain(performance.members_with_breaking_links()).collect();
     }
 }

@@ -109,7 +109,7 @@ impl Access {
     /// Checks whether the caller of some work has the right to it.
     pub(super) fn check(&self, work: &Work, confirmed_by: ConfirmedBy) -> Rights {
         let call = match work {
-            Work::Call(call) if is_checked(call) => call,
+            Work::Call(call) if needs_rights_check(call) => call,
             // The answer to a read that was held back. Its rights are checked when it leaves.
             Work::Answer(..) if !self.users_status.serves_keys() => return Rights::Uncertain,
             _ => return Rights::Granted,
@@ -133,7 +133,7 @@ impl Access {
                 self.answers.push_back(self.answer(id, &read, *reply));
                 None
             }
-            Work::Call(ref call) if is_checked(call) => {
+            Work::Call(ref call) if needs_rights_check(call) => {
                 self.open.insert(call.id, Open::of(call));
                 Some(work)
             }
@@ -196,7 +196,7 @@ impl Access {
             Certainty::Current => true,
             Certainty::Recent => self.users_status.is_recent,
             Certainty::Confirmed => {
-                confirmed_by.is_met(self.users_status.last_read) || self.is_public()
+                confirmed_by.is_met(self.users_status.last_confirmation) || self.is_public()
             }
         }
     }
@@ -241,7 +241,7 @@ impl Access {
 ///
 /// The shell's own requests, from `Caller::Node`, skip them. The exception is `CheckUsers`, whose purpose is to wait
 /// until the users are certain enough.
-fn is_checked(call: &ClientCall) -> bool {
+fn needs_rights_check(call: &ClientCall) -> bool {
     call.caller != Caller::Node
         || matches!(*call.request, Request::Admin(AdminRequest::CheckUsers(_)))
 }

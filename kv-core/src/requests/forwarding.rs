@@ -62,12 +62,12 @@ pub(super) fn timeout_mut(message: &mut Message) -> Option<&mut Micros> {
 /// The ids of the latest requests that other members have forwarded to this node. The network may deliver a message
 /// twice, and a write must not be carried out twice.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Received {
+pub(super) struct ReceivedForwards {
     eventual: ReplayWindow,
     causal: ReplayWindow,
 }
 
-impl Received {
+impl ReceivedForwards {
     /// Records a request. Returns whether it is new.
     #[must_use]
     pub(super) fn note(&mut self, id: ForwardId) -> bool {

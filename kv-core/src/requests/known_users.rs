@@ -19,7 +19,7 @@
 //! doubt. A node makes these [`confirmations`] while a request waits, and regularly while authentication is on. The
 //! *rights delay* is the option that says for how long a confirmation counts.
 //!
-//! In the code, the users are in doubt while [`KnownUsers`] awaits some member, or expects a *backlog*. After a pause,
+//! In the code, the users are in doubt while [`KnownUsers`] awaits some member, or expects old messages. After a pause,
 //! the first messages on an old link may have been queued for a long time, so their epochs may be out of date.
 
 mod confirmations;
@@ -54,17 +54,17 @@ pub(crate) struct KnownUsers {
     awaited: BTreeMap<NodeId, Awaited>,
 
     /// Until when the messages that arrive may be old ones, which have piled up during a pause or a network partition.
-    backlog_until: Option<Mono>,
+    old_messages_until: Option<Mono>,
 
     /// A node that has handled no input by this time was paused.
-    runs_until: Mono,
+    counts_as_paused_after: Mono,
 
     /// The reads of the metadata group, which are numbered in the order in which they begin.
-    reads: Confirmations,
+    confirmations: Confirmations,
 
     /// The number of the last read that began before the current doubt. Such a read may have missed the same layout as
     /// this node, so only a read with a higher number can end the doubt.
-    before_doubt: u64,
+    last_begun_before_doubt: u64,
 }
 
 /// The wait for one node's epoch or layout.
@@ -83,7 +83,7 @@ pub(crate) struct UsersStatus {
     pub is_recent: bool,
 
     /// The number of the last read of the metadata group that has confirmed the users.
-    pub last_read: u64,
+    pub last_confirmation: u64,
 }
 
 impl UsersStatus {
@@ -95,7 +95,7 @@ impl UsersStatus {
 
 impl KnownUsers {
     pub(crate) fn new(rights_delay: Micros) -> Self {
-        Self { reads: Confirmations::new(rights_delay), ..Self::default() }
+        Self { confirmations: Confirmations::new(rights_delay), ..Self::default() }
     }
 
     // The status of the users, and the layouts that bring them.
@@ -103,16 +103,16 @@ impl KnownUsers {
     pub(crate) fn status(&self) -> UsersStatus {
         UsersStatus {
             is_current: self.is_current(),
-            is_recent: self.reads.are_recent(),
-            last_read: self.reads.succeeded(),
+            is_recent: self.confirmations.are_recent(),
+            last_confirmation: self.confirmations.succeeded(),
         }
     }
 
     /// Records whether this node is a member of a cluster that checks rights. If so, even a sole member must confirm
     /// its users: after a crash, its log may hold a change that its layout has lost.
     pub(super) fn set_checks_rights(&mut self, now: Now, checks_rights: bool) {
-        self.reads.set_time(now);
-        self.reads.set_needed(checks_rights);
+        self.confirmations.set_time(now);
+        self.confirmations.set_needed(checks_rights);
     }
 
     /// Until when the users are current, unless an input changes that. `None` if they are in doubt.
@@ -123,7 +123,7 @@ impl KnownUsers {
             // Without other members, no layout can be missed, even during a pause.
             Some(Mono::NEVER)
         } else {
-            Some(self.runs_until)
+            Some(self.counts_as_paused_after)
         }
     }
 
@@ -144,8 +144,8 @@ impl KnownUsers {
 
     /// Takes in the first layout of a cluster, after a start or a join. Every member may have a later one.
     pub(super) fn begin(&mut self, now: Mono, epoch: Epoch, others: BTreeSet<NodeId>) {
-        self.before_doubt = self.reads.begun();
-        self.reads.forget();
+        self.last_begun_before_doubt = self.confirmations.begun();
+        self.confirmations.forget();
         self.awaited.clear();
 
         for &node in &others {
@@ -172,7 +172,7 @@ impl KnownUsers {
             others.contains(node) && may_still_be_ahead
         });
         if others.is_empty() {
-            self.backlog_until = None;
+            self.old_messages_until = None;
         }
 
         self.epoch = epoch;
@@ -183,21 +183,21 @@ impl KnownUsers {
 
     /// Records that a timer of the node is due at this time. If no input has come soon after, the node was paused.
     pub(crate) fn expect_input(&mut self, at: Mono) {
-        self.runs_until = at + LINK_WAIT;
+        self.counts_as_paused_after = at + LINK_WAIT;
     }
 
     /// Notices a pause. Call it before each input.
     pub(crate) fn on_input(&mut self, time: Now) {
-        self.reads.set_time(time);
+        self.confirmations.set_time(time);
         let now = time.mono;
-        let was_paused = self.runs_until < now;
+        let was_paused = self.counts_as_paused_after < now;
         if !was_paused {
             return;
         }
 
         // The node was paused, so no read that it began before can end the doubt.
         self.expect_input(now);
-        self.before_doubt = self.reads.begun();
+        self.last_begun_before_doubt = self.confirmations.begun();
 
         // Each wait that was under way begins again, because the pause has used up its time. A member that is not
         // awaited may have old messages queued on its link.
@@ -205,7 +205,7 @@ impl KnownUsers {
             awaited.until = now + DIAL_WAIT;
         }
         if self.others.iter().any(|node| !self.awaited.contains_key(node)) {
-            self.expect_backlog(now);
+            self.expect_old_messages(now);
         }
     }
 
@@ -213,7 +213,7 @@ impl KnownUsers {
     /// link, its first messages may be old ones.
     pub(crate) fn on_return(&mut self, now: Mono, node: NodeId) {
         if self.others.contains(&node) && !self.awaited.contains_key(&node) {
-            self.expect_backlog(now);
+            self.expect_old_messages(now);
         }
     }
 
@@ -230,7 +230,7 @@ impl KnownUsers {
     /// Records a lost link. Right after a pause, the peer has probably closed it because of that pause, and will be
     /// back soon. The peer is then awaited.
     pub(crate) fn on_link_down(&mut self, now: Mono, node: NodeId) {
-        if self.backlog_until.is_some() && self.others.contains(&node) {
+        if self.old_messages_until.is_some() && self.others.contains(&node) {
             self.await_node(node, now + DIAL_WAIT);
         }
     }
@@ -265,28 +265,28 @@ impl KnownUsers {
 
     // The reads of the metadata group, which confirm the users.
 
-    pub(super) fn reads_begun(&self) -> u64 {
-        self.reads.begun()
+    pub(super) fn confirmations_begun(&self) -> u64 {
+        self.confirmations.begun()
     }
 
     /// Lets the next read for a waiting request begin at once.
     pub(super) fn hurry(&mut self) {
-        self.reads.hurry();
+        self.confirmations.hurry();
     }
 
     /// Counts a read of the metadata group as begun and returns its number, if one is due. `is_awaited` says whether a
     /// request waits for the users.
-    pub(super) fn next_read(&mut self, is_awaited: bool) -> Option<u64> {
-        self.reads.begin(is_awaited)
+    pub(super) fn begin_confirmation_if_due(&mut self, is_awaited: bool) -> Option<u64> {
+        self.confirmations.begin(is_awaited)
     }
 
     /// Records that the layout contains everything that was committed when this read began.
     pub(crate) fn on_read(&mut self, read: u64) {
-        self.reads.on_success(read);
-        let began_during_doubt = self.before_doubt < read;
+        self.confirmations.on_success(read);
+        let began_during_doubt = self.last_begun_before_doubt < read;
         if began_during_doubt {
             self.awaited.clear();
-            self.backlog_until = None;
+            self.old_messages_until = None;
         }
     }
 
@@ -294,24 +294,24 @@ impl KnownUsers {
     pub(crate) fn expire(&mut self, now: Mono) {
         if !self.is_current() {
             self.awaited.retain(|_, awaited| now < awaited.until);
-            self.backlog_until.take_if(|until| *until <= now);
+            self.old_messages_until.take_if(|until| *until <= now);
         }
     }
 
-    /// When [`Self::next_read`] is due.
+    /// When [`Self::begin_confirmation_if_due`] is due.
     pub(super) fn next_deadline(&self, is_awaited: bool) -> Option<Mono> {
-        self.reads.due(is_awaited)
+        self.confirmations.due(is_awaited)
     }
 
     // The doubt itself.
 
     fn is_current(&self) -> bool {
-        self.awaited.is_empty() && self.backlog_until.is_none()
+        self.awaited.is_empty() && self.old_messages_until.is_none()
     }
 
-    fn expect_backlog(&mut self, now: Mono) {
+    fn expect_old_messages(&mut self, now: Mono) {
         self.note_start_of_doubt();
-        self.backlog_until = Some(now + LINK_WAIT);
+        self.old_messages_until = Some(now + LINK_WAIT);
     }
 
     fn await_node(&mut self, node: NodeId, until: Mono) {
@@ -323,7 +323,7 @@ impl KnownUsers {
     /// Keeps earlier reads from ending a doubt that begins now. Call it before the change that begins the doubt.
     fn note_start_of_doubt(&mut self) {
         if self.is_current() {
-            self.before_doubt = self.reads.begun();
+            self.last_begun_before_doubt = self.confirmations.begun();
         }
     }
 }

@@ -66,10 +66,10 @@ impl Checks {
             refusal: &|_| None,
             lookups: &|_| Lookups::default(),
         };
-        self.requests.follow_users(now, &mut NoWrites, env.out);
+        self.requests.follow_users_status(now, &mut NoWrites, env.out);
         let ready = next(&mut self.requests, env);
         let Some(id) = ready.and_then(|pending| pending.work.client()) else { return false };
-        env.out.reply(id, LogPosition::START, Ok(Reply::Done));
+        env.out.reply_at_once(id, Ok(Reply::Done));
         true
     }
 
@@ -146,11 +146,11 @@ fn a_later_layout_that_does_not_arrive_keeps_clients_out() {
 fn only_a_read_that_began_after_the_check_confirms_users() {
     let known = running();
     let mut checks = Checks::new(known);
-    assert_eq!(checks.requests.next_confirmation(), None, "nobody waits");
+    assert_eq!(checks.requests.begin_due_confirmation(), None, "nobody waits");
     checks.begin(time(10), RequestId(2), Certainty::Confirmed);
-    let early = checks.requests.next_confirmation().unwrap();
+    let early = checks.requests.begin_due_confirmation().unwrap();
     checks.begin(time(11), ID, Certainty::Confirmed);
-    let late = checks.requests.next_confirmation().unwrap();
+    let late = checks.requests.begin_due_confirmation().unwrap();
     checks.requests.users.on_read(early);
     assert_eq!(checks.answers(time(12)), [(RequestId(2), Ok(()))]);
     checks.requests.users.on_read(late);
@@ -162,12 +162,12 @@ fn nothing_from_before_a_pause_ends_the_doubt() {
     let known = running();
     let mut checks = Checks::new(known);
     checks.begin(time(10), ID, Certainty::Confirmed);
-    let before = checks.requests.next_confirmation().unwrap();
+    let before = checks.requests.begin_due_confirmation().unwrap();
     checks.requests.users.on_input(time(2_000));
     checks.requests.users.on_read(before);
     [A, B].into_iter().for_each(|node| checks.requests.users.on_epoch(at(2_000), node, Epoch(5)));
     assert_eq!(checks.answers(time(2_000)), []);
-    let after = checks.requests.next_confirmation().unwrap();
+    let after = checks.requests.begin_due_confirmation().unwrap();
     checks.requests.users.on_read(after);
     assert_eq!(checks.answers(time(2_001)), [(ID, Ok(()))]);
 }
@@ -201,7 +201,7 @@ fn a_confirmation_counts_from_its_beginning_and_by_the_faster_clock() {
         assert!(known.status().is_recent, "there are no users");
         known.set_checks_rights(time(100), true);
         assert!(!known.status().is_recent);
-        let read = known.next_read(false).unwrap();
+        let read = known.begin_confirmation_if_due(false).unwrap();
         known.on_input(time(59_000));
         known.on_read(read);
         assert!(known.status().is_recent);

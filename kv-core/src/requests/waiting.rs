@@ -91,7 +91,7 @@ impl Waiting {
     }
 
     /// Inserts work whose rights must be checked again at the time `at`.
-    pub(super) fn insert_for_rights(&mut self, at: Mono, pending: Pending) {
+    pub(super) fn insert_for_users(&mut self, at: Mono, pending: Pending) {
         // Only the size of work that waits for the disk is counted.
         let bytes = 0;
         self.insert(Reason::Users, at, bytes, pending);

@@ -1,9 +1,9 @@
 //! *Withdraws* writes that have had no effect yet: takes them back from wherever they wait.
 //!
 //! A write may wait long after its rights were checked, for example for a quorum. If its client leaves meanwhile, it is
-//! dropped. If the users change, or may have changed, the write is marked as *wanted* back. [`Withdrawals::collect`]
-//! then checks its rights again, and takes it back unless they certainly hold. A write that was taken back goes through
-//! the checks of `Requests` like a new request.
+//! dropped. If the users change, or may have changed, the write is marked as *wanted* back.
+//! [`Withdrawals::take_back_wanted`] then checks its rights again, and takes it back unless they certainly hold. A
+//! write that was taken back goes through the checks of `Requests` like a new request.
 //!
 //! A write that waits in a keyspace of this node comes back at once. For a forwarded one, this node *asks back*, and
 //! the other member *gives back* the write by answering it with `Busy`:
@@ -88,13 +88,13 @@ struct Asked {
 
 impl Withdrawals {
     /// Records that the write of a client must be checked again.
-    pub(super) fn want(&mut self, id: RequestId, caller: &Caller) {
+    pub(super) fn mark_as_wanted(&mut self, id: RequestId, caller: &Caller) {
         self.wanted.entry(id).or_insert_with(|| Wanted { caller: caller.clone(), asked: None });
     }
 
     /// Returns the wanted writes that wait on this node, and asks for those that wait on others. A write for which
     /// `is_allowed` holds stays where it is.
-    pub(super) fn collect(
+    pub(super) fn take_back_wanted(
         &mut self,
         now: Mono,
         is_allowed: impl Fn(&Work) -> bool,

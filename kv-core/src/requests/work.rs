@@ -40,11 +40,11 @@ pub(super) enum ConfirmedBy {
 }
 
 impl ConfirmedBy {
-    /// Whether the users are confirmed. `last_read` is the number of the last read that has succeeded, or 0.
-    pub(super) fn is_met(self, last_read: u64) -> bool {
+    /// Whether the users are confirmed. `last_confirmation` is the number of the last read that has succeeded, or 0.
+    pub(super) fn is_met(self, last_confirmation: u64) -> bool {
         match self {
-            Self::AnyRead => last_read > 0,
-            Self::ReadAfter(earlier_read) => last_read > earlier_read,
+            Self::AnyRead => last_confirmation > 0,
+            Self::ReadAfter(earlier_read) => last_confirmation > earlier_read,
         }
     }
 }
@@ -166,13 +166,13 @@ impl Work {
     }
 
     /// Whether the work is a message with the writes of another replica of `causal`.
-    pub(super) fn is_broadcast(&self) -> bool {
+    pub(super) fn is_causal_updates(&self) -> bool {
         matches!(self, Self::Message { message: Message::Causal(CausalMessage::Updates(_)), .. })
     }
 
     /// Whether the work may move the node from its cluster `mine` to another one. The node must then find out first
     /// whether it holds keys that it would lose.
-    pub(crate) fn may_leave(&self, mine: ClusterId) -> bool {
+    pub(crate) fn may_leave_cluster(&self, mine: ClusterId) -> bool {
         match self {
             Self::Call(call) => {
                 matches!(*call.request, Request::Admin(AdminRequest::AddPeer { .. }))

@@ -1,14 +1,14 @@
 //! Explains to operators what a node without a cluster waits for, and what to do if that lasts.
 //!
 //! The node may wait for a cluster to admit it, for the node to which it has *promised* the founding, or for a majority
-//! of the listed founders to be running. A listed node is *free* if it is in no cluster. A *survivor* is a node that
-//! has lost some data, and waits with its last layout until its cluster admits it again.
+//! of the listed founders to be running. A *renewed* node has lost some data, and waits with its last layout until its
+//! cluster admits it again.
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::Survivor;
+use super::RenewedNode;
 use crate::cluster::{Cluster, Promise};
 use crate::io::outbox::Outbox;
 use crate::model::event::EventKind;
@@ -24,9 +24,9 @@ impl Cluster {
     /// that changes.
     pub(in crate::cluster) fn report_waiting(&mut self, now: Mono, out: &mut Outbox) {
         let reason = self.waits_for();
-        let is_news = self.joining.ballot.reported_wait != reason;
-        if self.joining.opened + REPORT_AFTER <= now && is_news {
-            self.joining.ballot.reported_wait.clone_from(&reason);
+        let is_news = self.joining.ballot.last_reported_wait != reason;
+        if self.joining.started_at + REPORT_AFTER <= now && is_news {
+            self.joining.ballot.last_reported_wait.clone_from(&reason);
             out.event(EventKind::Waiting { reason });
         }
     }
@@ -46,7 +46,7 @@ impl Cluster {
             );
         }
 
-        if let Some(reason) = self.waits_after_loss() {
+        if let Some(reason) = self.waits_for_after_renewal() {
             return reason;
         }
         if let Some(member) = self.known_member() {
@@ -74,8 +74,8 @@ impl Cluster {
     /// What a node waits for if it knows of no cluster and has promised nothing.
     fn waits_for_other_nodes(&self) -> String {
         let ballot = &self.joining.ballot;
-        let free = self.free_nodes();
-        let list = |nodes: &mut dyn Iterator<Item = NodeId>| {
+        let without_cluster = self.listed_without_cluster();
+        let names_of = |nodes: &mut dyn Iterator<Item = NodeId>| {
             nodes.map(|node| self.name_of(node)).collect::<Vec<_>>().join(", ")
         };
 
@@ -90,52 +90,52 @@ impl Cluster {
                 "it is waiting for a cluster to join, but {} cannot offer one: start the members \
                  of the cluster, or wait for the node that restores a backup. Only if there is \
                  no cluster yet, start one node with neither --join nor --restore",
-                list(&mut self.linked.keys().copied())
+                names_of(&mut self.linked.keys().copied())
             );
         }
-        if free.len() >= ballot.majority() {
+        if without_cluster.len() >= ballot.majority() {
             return String::from("the listed nodes are about to found the cluster");
         }
 
-        let mut missing = ballot.listed_ids().filter(|node| !free.contains(node));
+        let mut missing = ballot.listed_ids().filter(|node| !without_cluster.contains(node));
         format!(
             "it is waiting for {}: {} of the {} listed nodes must be running to found the cluster \
              (now running, including this one: {})",
-            list(&mut missing),
+            names_of(&mut missing),
             ballot.majority(),
             ballot.nodes.len(),
-            free.len()
+            without_cluster.len()
         )
     }
 
-    /// What a node waits for if it is a survivor, or reaches only survivors. `None` otherwise.
-    fn waits_after_loss(&self) -> Option<String> {
-        // If a recovery is needed, it should use the survivor with the latest layout.
-        let me_as_survivor = self
+    /// What a node waits for if it is renewed, or reaches only renewed nodes. `None` otherwise.
+    fn waits_for_after_renewal(&self) -> Option<String> {
+        // If a recovery is needed, it should use the renewed node with the latest layout.
+        let me_if_renewed = self
             .joining
-            .former
+            .former_layout
             .as_ref()
-            .map(|layout| Survivor { epoch: layout.epoch, node: self.me.node });
-        let best = me_as_survivor.max(self.joining.ballot.best_survivor);
+            .map(|layout| RenewedNode { epoch: layout.epoch, node: self.me.node });
+        let best_to_recover = me_if_renewed.max(self.joining.ballot.latest_renewed);
         let is_member =
             |peer: &&Hello| peer.cluster.is_some() || self.joining.known_member == Some(peer.node);
         let member = self.linked.values().find(is_member);
 
         let cause = if self.waits_for_readmission() {
             "its data folder was outdated, so it waits for its cluster to admit it again"
-        } else if best.is_some() && member.is_none() {
+        } else if best_to_recover.is_some() && member.is_none() {
             "the members that it reaches have outdated folders"
         } else {
             return None;
         };
 
-        Some(match (member, best) {
+        Some(match (member, best_to_recover) {
             (Some(member), _) => {
                 format!("{cause}. If this lasts, run kv status at {}", self.name_of(member.node))
             }
-            (None, Some(best)) => format!(
+            (None, Some(best_to_recover)) => format!(
                 "{cause}. Start all other members. If they all wait too, stop {}, run kv recover DIR on its data folder, and start it again",
-                self.name_of(best.node)
+                self.name_of(best_to_recover.node)
             ),
             (None, None) => format!("{cause}. Start all other members"),
         })

@@ -165,29 +165,29 @@ pub enum Presence {
 /// Diagnoses a cluster from the reports of those members that have answered. Any input gives a result.
 #[must_use]
 pub fn diagnose(topology: &Topology, reports: &[MemberReport]) -> Diagnosis {
-    // `seen` has the reports, indexed by member and by Raft group.
-    let seen = &Observations::new(topology, reports);
+    // `observed` has the reports, indexed by member and by Raft group.
+    let observed = &Observations::new(topology, reports);
     // A quorum *exists* if enough of its members can answer. Otherwise it is lost.
     let (existing, lost): (Vec<Quorum>, Vec<Quorum>) =
-        Quorum::all(seen).into_iter().partition(|quorum| quorum.exists(seen));
-    let services = Service::ALL.map(|service| availability(seen, service, &existing, &lost));
-    let lacks_owner = |owners: &&Vec<u16>| !owners.iter().all(|owner| seen.works(*owner));
+        Quorum::all(observed).into_iter().partition(|quorum| quorum.exists(observed));
+    let services = Service::ALL.map(|service| availability(observed, service, &existing, &lost));
+    let lacks_owner = |owners: &&Vec<u16>| !owners.iter().all(|owner| observed.works(*owner));
 
     let mut diagnosis = Diagnosis {
         services: services.into(),
-        members: safe_to_stop::verdicts(seen, &existing, &lost),
-        cuts: seen.cuts().map(|(one, other)| [one, other].into()).collect(),
+        members: safe_to_stop::verdicts(observed, &existing, &lost),
+        cuts: observed.cuts().map(|(one, other)| [one, other].into()).collect(),
         under_replicated_partitions: topology.owners.iter().filter(lacks_owner).count() as u64,
         ..Diagnosis::default()
     };
-    diagnosis.findings = findings::all(seen, &diagnosis, &existing, &lost);
-    diagnosis.headline = headline::of(seen, &diagnosis);
+    diagnosis.findings = findings::all(observed, &diagnosis, &existing, &lost);
+    diagnosis.headline = headline::of(observed, &diagnosis);
     diagnosis
 }
 
 /// Counts the partitions or shards of a service, and those among them that lack a quorum or a leader.
 fn availability(
-    seen: &Observations<'_>,
+    observed: &Observations<'_>,
     service: Service,
     existing: &[Quorum],
     lost: &[Quorum],
@@ -203,10 +203,10 @@ fn availability(
     // One `Quorum` stands for `count` parts with the same needs. Each part has one quorum for reads and one for writes,
     // so counting those for reads counts the parts. The metadata group has only the one for reads, which stands for
     // both.
-    let is_for_reads = |quorum: &Quorum| !quorum.writes;
+    let is_for_reads = |quorum: &Quorum| !quorum.is_for_writes;
     let has_no_leader = |quorum: &Quorum| {
-        let has_reported = seen.group(quorum.shard).is_some();
-        has_reported && seen.leader(quorum.shard).is_none()
+        let has_reported = observed.group(quorum.shard).is_some();
+        has_reported && observed.leader(quorum.shard).is_none()
     };
 
     let unreadable = count(lost, &is_for_reads);
@@ -214,7 +214,7 @@ fn availability(
         name: service.name().into(),
         parts: unreadable + count(existing, &is_for_reads),
         unreadable,
-        unwritable: count(lost, &|quorum| quorum.writes || service == Service::Metadata),
+        unwritable: count(lost, &|quorum| quorum.is_for_writes || service == Service::Metadata),
         leaderless: count(existing, &|quorum| {
             service.uses_raft() && is_for_reads(quorum) && has_no_leader(quorum)
         }),

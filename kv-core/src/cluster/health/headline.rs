@@ -11,18 +11,18 @@ use super::quorums::Service;
 use super::words::listed;
 use super::{Availability, Diagnosis, Problem};
 
-/// The headline of a diagnosis that has its findings. `seen` has the reports of the members.
-pub(super) fn of(seen: &Observations<'_>, diagnosis: &Diagnosis) -> String {
+/// The headline of a diagnosis that has its findings. `observed` has the reports of the members.
+pub(super) fn of(observed: &Observations<'_>, diagnosis: &Diagnosis) -> String {
     let Diagnosis { services, findings, members, .. } = diagnosis;
     // The metadata group comes last among the services, after the three keyspaces.
     let keyspaces = &services[..Service::Metadata as usize];
     let has = |problem| findings.iter().any(|finding| finding.problem == problem);
 
-    let failures = failures(seen, keyspaces);
+    let failures = quorum_failures(observed, keyspaces);
     let effect = match &failures {
         Some(failures) => failures,
         // In an `incomplete` partition, most owners are still refilling, so nobody can tell that a key is absent.
-        None if seen.topology.incomplete > 0 => {
+        None if observed.topology.incomplete > 0 => {
             "In eventual, scans and reads of missing keys fail."
         }
         None if keyspaces.iter().any(|keyspace| keyspace.leaderless > 0) => {
@@ -52,7 +52,7 @@ pub(super) fn of(seen: &Observations<'_>, diagnosis: &Diagnosis) -> String {
 }
 
 /// A sentence that says which requests lack a quorum in which keyspaces. `None` if none do.
-fn failures(seen: &Observations<'_>, keyspaces: &[Availability]) -> Option<String> {
+fn quorum_failures(observed: &Observations<'_>, keyspaces: &[Availability]) -> Option<String> {
     let clause = |what: &str, fits: fn(&Availability) -> bool| {
         let failing = keyspaces
             .iter()
@@ -92,9 +92,9 @@ fn failures(seen: &Observations<'_>, keyspaces: &[Availability]) -> Option<Strin
 
     // If at most half of the members have reported, they may be the small side of a split network. Requests may work
     // on the other side, so the sentence names the members at which they fail.
-    let reporting: Vec<u16> = seen.reports().map(|(member, _)| member).collect();
-    if 2 * reporting.len() <= seen.members().len() {
-        Some(format!("At {}, {text}.", seen.names(&reporting)))
+    let reporting: Vec<u16> = observed.reports().map(|(member, _)| member).collect();
+    if 2 * reporting.len() <= observed.members().len() {
+        Some(format!("At {}, {text}.", observed.names(&reporting)))
     } else {
         Some(format!("{}{rest}.", initial.to_ascii_uppercase()))
     }

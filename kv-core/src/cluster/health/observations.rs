@@ -23,7 +23,7 @@ pub(super) const METADATA_GROUP: Option<u32> = None;
 pub(super) struct Observations<'a> {
     pub(super) topology: &'a Topology,
     /// The position of each member, by name.
-    places: BTreeMap<&'a str, u16>,
+    positions: BTreeMap<&'a str, u16>,
     reports: BTreeMap<u16, &'a MemberReport>,
     /// The pairs in which the first member reports that it has no link to the second.
     unlinked: BTreeSet<(u16, u16)>,
@@ -37,21 +37,25 @@ pub(super) struct Observations<'a> {
 
 impl<'a> Observations<'a> {
     pub(super) fn new(topology: &'a Topology, reports: &'a [MemberReport]) -> Self {
-        let places: BTreeMap<_, _> = topology
+        let positions: BTreeMap<_, _> = topology
             .members
             .iter()
             .map(|member| member.name.as_str())
             .zip(0..NOT_A_MEMBER)
             .collect();
-        let place = |name: &String| places.get(name.as_str()).copied();
-        let reports: BTreeMap<_, _> =
-            reports.iter().filter_map(|report| Some((place(&report.name)?, report))).collect();
+        let position_of = |name: &String| positions.get(name.as_str()).copied();
+        let reports: BTreeMap<_, _> = reports
+            .iter()
+            .filter_map(|report| Some((position_of(&report.name)?, report)))
+            .collect();
 
         let mut unlinked = BTreeSet::new();
         let mut replicas = BTreeMap::new();
         let mut groups = BTreeMap::<_, &GroupReport>::new();
         for (&member, report) in &reports {
-            unlinked.extend(report.unlinked.iter().filter_map(place).map(|other| (member, other)));
+            unlinked.extend(
+                report.unlinked.iter().filter_map(position_of).map(|other| (member, other)),
+            );
             for group in &report.groups {
                 replicas.insert((group.shard, member), group);
                 let leads = group.leader.as_ref() == Some(&report.name);
@@ -76,9 +80,10 @@ impl<'a> Observations<'a> {
             };
             !reports.contains_key(*member) && is_reached()
         };
-        let unconfirmed = places.iter().filter(is_unconfirmed).map(|(_, member)| *member).collect();
+        let unconfirmed =
+            positions.iter().filter(is_unconfirmed).map(|(_, member)| *member).collect();
 
-        Self { topology, places, reports, unlinked, unconfirmed, replicas, groups }
+        Self { topology, positions, reports, unlinked, unconfirmed, replicas, groups }
     }
 
     // Members
@@ -88,8 +93,8 @@ impl<'a> Observations<'a> {
     }
 
     /// The position of a member in the topology. Any other node gets [`NOT_A_MEMBER`], which is always silent.
-    pub(super) fn place(&self, name: &str) -> u16 {
-        self.places.get(name).copied().unwrap_or(NOT_A_MEMBER)
+    pub(super) fn position_of(&self, name: &str) -> u16 {
+        self.positions.get(name).copied().unwrap_or(NOT_A_MEMBER)
     }
 
     pub(super) fn name(&self, member: u16) -> &'a str {
@@ -169,17 +174,18 @@ impl<'a> Observations<'a> {
         !self.unlinked.contains(&(one, other)) && !self.unlinked.contains(&(other, one))
     }
 
-    /// Whether a member reaches another one by a detour. If `without` names a member, a detour through that member
+    /// Whether a member reaches another one by a detour. If `avoided` names a member, a detour through that member
     /// does not count.
-    pub(super) fn has_detour(&self, from: u16, to: u16, without: Option<u16>) -> bool {
+    pub(super) fn has_detour(&self, from: u16, to: u16, avoided: Option<u16>) -> bool {
         let between = self.report(from).and_then(|report| report.detours.get(self.name(to)));
-        between.is_some_and(|names| names.iter().all(|name| Some(self.place(name)) != without))
+        between
+            .is_some_and(|names| names.iter().all(|name| Some(self.position_of(name)) != avoided))
     }
 
     /// The members through which detours lead.
     pub(super) fn on_detours(&self) -> BTreeSet<u16> {
         let names = self.reports().flat_map(|(_, report)| report.detours.values().flatten());
-        names.map(|name| self.place(name)).collect()
+        names.map(|name| self.position_of(name)).collect()
     }
 
     /// The links that both ends report as down. The smaller position comes first.
@@ -205,7 +211,7 @@ impl<'a> Observations<'a> {
     /// The leader of a group, unless it is silent or has stepped down.
     pub(super) fn leader(&self, shard: Option<u32>) -> Option<u16> {
         let name = self.group(shard)?.leader.as_ref()?;
-        let leader = self.place(name);
+        let leader = self.position_of(name);
         // Others may still name a leader whose own report no longer does.
         let has_stepped_down =
             self.replica(shard, leader).is_some_and(|own| own.leader.as_ref() != Some(name));

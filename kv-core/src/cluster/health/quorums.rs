@@ -2,7 +2,7 @@
 //!
 //! A [`Quorum`] stands for the reads or the writes of one shard, or of all partitions with the same owners. It consists
 //! of one or more [`Need`]s, such as "two of n1, n2 and n3". It exists if some member, the *coordinator*, reaches
-//! enough working members for every need. A member is given by its position in the topology, and `seen` has the
+//! enough working members for every need. A member is given by its position in the topology, and `observed` has the
 //! reports of all members. A member is reached over a direct link, or by a *detour* through other members.
 //!
 //! Doubt counts in the cautious direction. A member that is catching up, or has not answered, counts when
@@ -17,6 +17,9 @@ use super::observations::{METADATA_GROUP, Observations};
 use crate::model::settings::Setting;
 use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::primitives::text;
+
+/// For `Quorum::can_be_gathered`: detours may lead through any member.
+const NOBODY_SPARED: Option<u16> = None;
 
 /// What a quorum serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,7 +69,7 @@ struct Need {
 pub(super) struct Quorum {
     pub(super) service: Service,
     /// Whether the quorum is for writes, and not for reads.
-    pub(super) writes: bool,
+    pub(super) is_for_writes: bool,
     /// The number of partitions or shards.
     pub(super) count: u64,
     /// The shard, in `strong`. `None` in the other services.
@@ -77,27 +80,35 @@ pub(super) struct Quorum {
 
 impl Quorum {
     /// All quorums of a cluster.
-    pub(super) fn all(seen: &Observations<'_>) -> Vec<Self> {
+    pub(super) fn all(observed: &Observations<'_>) -> Vec<Self> {
         let mut all = Vec::new();
-        for writes in [false, true] {
+        for is_for_writes in [false, true] {
             let quorum =
-                |service, shard, count, needs| Self { service, writes, count, shard, needs };
-            for (needs, count) in of_partitions(seen, writes) {
-                all.push(quorum(Service::Eventual, None, count, needs));
+                |service, needs| Self { service, is_for_writes, count: 1, shard: None, needs };
+
+            for (needs, count) in needs_of_partitions(observed, is_for_writes) {
+                all.push(Self { count, ..quorum(Service::Eventual, needs) });
             }
-            for replicas in &seen.topology.causal {
+            for replicas in &observed.topology.causal {
                 // In `causal`, any one replica serves a request.
                 let need = Need { members: replicas.clone(), answers: 1 };
-                all.push(quorum(Service::Causal, None, 1, vec![need]));
+                all.push(quorum(Service::Causal, vec![need]));
             }
-            for (shard, replicas) in (0..).map(Some).zip(&seen.topology.strong) {
-                all.push(quorum(Service::Strong, shard, 1, of_group(seen, shard, replicas)));
+            for (shard, replicas) in (0..).map(Some).zip(&observed.topology.strong) {
+                let needs = needs_of_group(observed, shard, replicas);
+                all.push(Self { shard, ..quorum(Service::Strong, needs) });
             }
         }
 
         // The metadata group has a single quorum, for reads and writes alike. The topology assigns it no members.
-        let needs = of_group(seen, METADATA_GROUP, &[]);
-        all.push(Self { service: Service::Metadata, writes: false, count: 1, shard: None, needs });
+        let needs = needs_of_group(observed, METADATA_GROUP, &[]);
+        all.push(Self {
+            service: Service::Metadata,
+            is_for_writes: false,
+            count: 1,
+            shard: None,
+            needs,
+        });
         all
     }
 
@@ -109,59 +120,64 @@ impl Quorum {
     ///
     /// A read of `eventual` can also be coordinated by a member that is no owner. Such members are listed only while a
     /// link is cut, because otherwise an owner reaches the other owners itself.
-    pub(super) fn coordinators(&self, seen: &Observations<'_>) -> impl Iterator<Item = u16> {
-        let has_cut_link = || seen.cuts().next().is_some();
-        let others_may_help = self.service == Service::Eventual && !self.writes && has_cut_link();
+    pub(super) fn coordinators(&self, observed: &Observations<'_>) -> impl Iterator<Item = u16> {
+        let has_cut_link = || observed.cuts().next().is_some();
+        let others_may_help =
+            self.service == Service::Eventual && !self.is_for_writes && has_cut_link();
         let nobody = 0..0;
-        let others = if others_may_help { seen.members() } else { nobody };
+        let others = if others_may_help { observed.members() } else { nobody };
         self.needs.iter().flat_map(|need| &need.members).copied().chain(others)
     }
 
     /// Whether the quorum exists, as far as anybody knows.
-    pub(super) fn exists(&self, seen: &Observations<'_>) -> bool {
+    pub(super) fn exists(&self, observed: &Observations<'_>) -> bool {
         // A quorum of a keyspace is of no use if every member refuses the requests for keys. A member does so if the
         // metadata group has not confirmed its copy of the users lately, or if its cluster was founded beside an older
         // one.
         let serves_keys = |member| {
-            seen.works(member)
-                && seen
+            observed.works(member)
+                && observed
                     .report(member)
                     .is_none_or(|report| !report.refuses_keys && report.older_cluster.is_none())
         };
-        (self.service == Service::Metadata || seen.members().any(serves_keys))
-            && self.can_be_gathered(seen, None, &|member| self.may_count(seen, member))
+        (self.service == Service::Metadata || observed.members().any(serves_keys))
+            && self.can_be_gathered(observed, NOBODY_SPARED, &|member| {
+                self.may_count(observed, member)
+            })
     }
 
     /// Whether the quorum certainly exists without a member.
-    pub(super) fn can_spare(&self, seen: &Observations<'_>, spared: u16) -> bool {
-        self.can_be_gathered(seen, Some(spared), &|member| {
-            member != spared && self.may_count(seen, member) && self.is_current(seen, member)
+    pub(super) fn can_spare(&self, observed: &Observations<'_>, spared: u16) -> bool {
+        self.can_be_gathered(observed, Some(spared), &|member| {
+            member != spared
+                && self.may_count(observed, member)
+                && self.is_up_to_date(observed, member)
         })
     }
 
     /// Whether a member takes part, as far as anybody knows. A member without a report counts if another reaches it.
-    pub(super) fn may_count(&self, seen: &Observations<'_>, member: u16) -> bool {
-        seen.works(member)
-            && seen.report(member).is_none_or(|report| {
+    pub(super) fn may_count(&self, observed: &Observations<'_>, member: u16) -> bool {
+        observed.works(member)
+            && observed.report(member).is_none_or(|report| {
                 // A stuck replica has data that conflicts with that of its group, or on which no majority agrees.
                 let has_replica = !self.service.uses_raft()
-                    || (seen.replica(self.shard, member).is_some()
+                    || (observed.replica(self.shard, member).is_some()
                         && !report.agreement(self.shard).is_stuck());
-                let refuses_writes = self.writes && report.disk_full;
+                let refuses_writes = self.is_for_writes && report.disk_full;
                 has_replica && !refuses_writes
             })
     }
 
     /// The voters of a Raft group whose replicas seem to be gone for good, if the others are no majority. Empty
     /// otherwise.
-    pub(super) fn gone_majority(&self, seen: &Observations<'_>) -> Vec<u16> {
-        let is_gone = |member: &u16| match seen.report(*member) {
+    pub(super) fn gone_voters_if_majority_lost(&self, observed: &Observations<'_>) -> Vec<u16> {
+        let is_gone = |member: &u16| match observed.report(*member) {
             // The member runs, but has no replica of the group.
-            Some(_) => seen.replica(self.shard, *member).is_none(),
+            Some(_) => observed.replica(self.shard, *member).is_none(),
             // The voter has been removed from the cluster.
-            None if !seen.members().contains(member) => true,
+            None if !observed.members().contains(member) => true,
             // The member is back with a new data folder, or has been down for longer than a restart takes.
-            None => seen.is_unadmitted(*member) || seen.is_long_silent(*member),
+            None => observed.is_unadmitted(*member) || observed.is_long_silent(*member),
         };
         let is_short = |need: &&Need| {
             let left = need.members.iter().filter(|member| !is_gone(member));
@@ -179,11 +195,12 @@ impl Quorum {
     /// The zones whose failure would break the quorum, because several of its members are in them. Zones may repeat.
     ///
     /// For example, "two of n1, n2 and n3" has a critical zone if n1 and n2 share one.
-    pub(super) fn critical_zones<'a>(&self, seen: &Observations<'a>) -> Vec<&'a str> {
+    pub(super) fn critical_zones<'a>(&self, observed: &Observations<'a>) -> Vec<&'a str> {
         let mut critical = Vec::new();
         for Need { members, answers } in &self.needs {
-            let zones =
-                || members.iter().map(|member| seen.zone(*member)).filter(|zone| !zone.is_empty());
+            let zones = || {
+                members.iter().map(|member| observed.zone(*member)).filter(|zone| !zone.is_empty())
+            };
             critical.extend(zones().filter(|zone| {
                 let inside = zones().filter(|other| other == zone).count();
                 let outside = (members.len() - inside) as u64;
@@ -194,49 +211,55 @@ impl Quorum {
     }
 
     /// Whether a member has reported that its replica is up to date.
-    fn is_current(&self, seen: &Observations<'_>, member: u16) -> bool {
-        seen.report(member).is_some_and(|report| match self.service {
+    fn is_up_to_date(&self, observed: &Observations<'_>, member: u16) -> bool {
+        observed.report(member).is_some_and(|report| match self.service {
             Service::Eventual => true,
             Service::Causal => report.causal_lag.is_none(),
             Service::Strong | Service::Metadata => {
-                seen.replica(self.shard, member).is_some_and(|replica| replica.lag.is_none())
+                observed.replica(self.shard, member).is_some_and(|replica| replica.lag.is_none())
                     && !report.agreement(self.shard).is_wrong()
             }
         })
     }
 
     /// Whether some coordinator has links or detours to enough members for every need. Only the members for which
-    /// `counts` holds take part, and no detour may lead through `spared`.
+    /// `takes_part` holds take part, and no detour may lead through `spared`.
     fn can_be_gathered(
         &self,
-        seen: &Observations<'_>,
+        observed: &Observations<'_>,
         spared: Option<u16>,
-        counts: &dyn Fn(u16) -> bool,
+        takes_part: &dyn Fn(u16) -> bool,
     ) -> bool {
         let reaches_enough = |coordinator: u16| {
-            let is_linked = |member| {
-                reaches(seen, coordinator, member) || seen.has_detour(coordinator, member, spared)
+            let is_reached = |member| {
+                has_direct_link(observed, coordinator, member)
+                    || observed.has_detour(coordinator, member, spared)
             };
             self.needs.iter().all(|need| {
-                let reached =
-                    need.members.iter().filter(|member| counts(**member) && is_linked(**member));
+                let reached = need
+                    .members
+                    .iter()
+                    .filter(|member| takes_part(**member) && is_reached(**member));
                 need.answers <= reached.count() as u64
             })
         };
-        self.coordinators(seen).any(|member| counts(member) && reaches_enough(member))
+        self.coordinators(observed).any(|member| takes_part(member) && reaches_enough(member))
     }
 }
 
 /// The needs of the partitions of `eventual`, each with the number of partitions that have them.
-fn of_partitions(seen: &Observations<'_>, writes: bool) -> BTreeMap<Vec<Need>, u64> {
-    let topology = seen.topology;
+fn needs_of_partitions(
+    observed: &Observations<'_>,
+    is_for_writes: bool,
+) -> BTreeMap<Vec<Need>, u64> {
+    let topology = observed.topology;
     let r = topology.setting(Setting::ReadQuorum);
     let w = topology.setting(Setting::WriteQuorum);
 
     // Writes need a read quorum too, because a put without a context reads first. If W < R, that read makes do with W
     // answers. While partitions move, the topology says who the readers are, and how many of them must answer.
     let is_moving = !topology.readers.is_empty();
-    let reads = if writes && w < r {
+    let read_answers = if is_for_writes && w < r {
         w
     } else if is_moving {
         r.max(topology.read_need)
@@ -246,14 +269,14 @@ fn of_partitions(seen: &Observations<'_>, writes: bool) -> BTreeMap<Vec<Need>, u
     // In a sloppy quorum, any member can stand in for an owner.
     let need = |owners: &Vec<u16>, wanted: u64| {
         let is_sloppy = topology.setting(Setting::SloppyQuorum) != 0;
-        let members = if is_sloppy { seen.members().collect() } else { owners.clone() };
+        let members = if is_sloppy { observed.members().collect() } else { owners.clone() };
         Need { members, answers: wanted.min(owners.len() as u64) }
     };
 
     let mut counts = BTreeMap::new();
     for (partition, owners) in topology.owners.iter().enumerate() {
-        let mut needs = vec![need(topology.readers.get(partition).unwrap_or(owners), reads)];
-        if writes {
+        let mut needs = vec![need(topology.readers.get(partition).unwrap_or(owners), read_answers)];
+        if is_for_writes {
             // During a move, a write needs a quorum of the old owners too.
             let writers = [owners].into_iter().chain(topology.old_owners.get(partition));
             needs.extend(writers.map(|members| need(members, w)));
@@ -267,25 +290,26 @@ fn of_partitions(seen: &Observations<'_>, writes: bool) -> BTreeMap<Vec<Need>, u
 ///
 /// The voters are taken from the reports. The layout says only who should vote, so its `assigned` members are used only
 /// if no voter has reported.
-fn of_group(seen: &Observations<'_>, shard: Option<u32>, assigned: &[u16]) -> Vec<Need> {
+fn needs_of_group(observed: &Observations<'_>, shard: Option<u32>, assigned: &[u16]) -> Vec<Need> {
     let majority =
         |voters: Vec<u16>| Need { members: voters.clone(), answers: voters.len() as u64 / 2 + 1 };
-    let places = |names: &Vec<String>| names.iter().map(|name| seen.place(name)).collect();
-    match seen.group(shard) {
+    let positions =
+        |names: &Vec<String>| names.iter().map(|name| observed.position_of(name)).collect();
+    match observed.group(shard) {
         // While the voters change, both the new and the outgoing ones need a majority.
         Some(group) => [&group.voters, &group.outgoing]
             .into_iter()
             .filter(|voters| !voters.is_empty())
-            .map(places)
+            .map(positions)
             .map(majority)
             .collect(),
         None if shard.is_some() => vec![majority(assigned.to_vec())],
         // No report names the voters of the metadata group, so any member may be one. Assume that one answer is enough.
-        None => vec![Need { members: seen.members().collect(), answers: 1 }],
+        None => vec![Need { members: observed.members().collect(), answers: 1 }],
     }
 }
 
 /// Whether two members have a direct link. The simulator injects a bug here to test its own checks.
-fn reaches(seen: &Observations<'_>, coordinator: u16, member: u16) -> bool {
-    seen.are_linked(coordinator, member) || is_injected(Bug::CutLinksIgnored)
+fn has_direct_link(observed: &Observations<'_>, coordinator: u16, member: u16) -> bool {
+    observed.are_linked(coordinator, member) || is_injected(Bug::CutLinksIgnored)
 }

@@ -90,17 +90,15 @@ impl Topology {
             (name.trim_end_matches(|letter: char| letter.is_ascii_digit()), name.len(), name)
         });
 
-        // `positions` turns ids into positions in `members`. `each_partition` makes such a list for every partition.
-        // `while_moving` does so only during a move.
         let position_of: BTreeMap<NodeId, u16> = ids.iter().copied().zip(0..).collect();
-        let positions = |nodes: &mut dyn Iterator<Item = &NodeId>| -> Vec<u16> {
+        let positions_of = |nodes: &mut dyn Iterator<Item = &NodeId>| -> Vec<u16> {
             nodes.filter_map(|node| position_of.get(node).copied()).collect()
         };
         let each_partition = |nodes: &dyn Fn(PartitionId) -> Vec<NodeId>| -> Vec<Vec<u16>> {
             let partitions = (0..layout.ring.partitions()).map(PartitionId);
-            partitions.map(|partition| positions(&mut nodes(partition).iter())).collect()
+            partitions.map(|partition| positions_of(&mut nodes(partition).iter())).collect()
         };
-        let while_moving = |nodes: &dyn Fn(PartitionId) -> Vec<NodeId>| {
+        let each_partition_if_moving = |nodes: &dyn Fn(PartitionId) -> Vec<NodeId>| {
             if layout.moving.is_some() { each_partition(nodes) } else { Vec::new() }
         };
 
@@ -130,8 +128,10 @@ impl Topology {
             version: layout.version.0,
             members: ids.iter().map(member).collect(),
             owners: each_partition(&|partition| layout.owners(partition)),
-            old_owners: while_moving(&|partition| layout.old_owners(partition).unwrap_or_default()),
-            readers: while_moving(&|partition| layout.readers(partition)),
+            old_owners: each_partition_if_moving(&|partition| {
+                layout.old_owners(partition).unwrap_or_default()
+            }),
+            readers: each_partition_if_moving(&|partition| layout.readers(partition)),
             read_need: layout.answers_needed_for_read(
                 settings.get(Setting::ReadQuorum),
                 settings.get(Setting::WriteQuorum),
@@ -142,9 +142,14 @@ impl Topology {
             strong: layout
                 .shards
                 .iter()
-                .map(|shard| positions(&mut shard.replicas.iter()))
+                .map(|shard| positions_of(&mut shard.replicas.iter()))
                 .collect(),
-            causal: layout.causal.shards.iter().map(|shard| positions(&mut shard.iter())).collect(),
+            causal: layout
+                .causal
+                .shards
+                .iter()
+                .map(|shard| positions_of(&mut shard.iter()))
+                .collect(),
             settings: TABLE
                 .iter()
                 .map(|spec| (spec.name.into(), settings.get(spec.setting)))

@@ -11,7 +11,7 @@ use alloc::string::String;
 use crate::cluster::{BadClaim, Cluster, PendingChange, claims_place};
 use crate::io::outbox::Outbox;
 use crate::model::error::{JoinConflict, RequestError, Unavailable};
-use crate::model::id::{LogPosition, NodeId, Replica};
+use crate::model::id::{NodeId, Replica};
 use crate::model::message::Hello;
 use crate::model::message::cluster::{ClusterCommand, ClusterMessage, ClusterSize};
 use crate::model::time::Mono;
@@ -27,18 +27,17 @@ impl Cluster {
         reachable: &BTreeSet<NodeId>,
         out: &mut Outbox,
     ) {
-        // `LogPosition::START` is always durable, so a refusal leaves without waiting for a sync.
         let refuse = |reason: RequestError, out: &mut Outbox| {
-            out.send(who.node, None, LogPosition::START, ClusterMessage::JoinRefused(reason));
+            out.send_without_sync(who.node, ClusterMessage::JoinRefused(reason));
         };
 
-        let Some(layout) = self.membership() else {
+        let Some(layout) = self.layout_as_member() else {
             return refuse(Unavailable::NotMember.into(), out);
         };
         if layout.is_member(who.node, who.incarnation) {
             // The node was admitted, but has not learned of that. The layout leaves once it is durable, at `layout_at`.
             let layout = Box::new(layout.clone());
-            out.send(who.node, None, self.layout_at, ClusterMessage::Adopt(layout));
+            out.send_after(who.node, self.layout_at, ClusterMessage::Adopt(layout));
             return;
         }
 
@@ -50,7 +49,8 @@ impl Cluster {
             return; // The request is from an earlier folder of that node. An answer would reach the present one.
         }
 
-        let is_namesake = self.namesakes.includes(layout, who.node, who.incarnation, &who.address);
+        let is_namesake =
+            self.namesakes.is_namesake(layout, who.node, who.incarnation, &who.address);
         if is_namesake {
             // Without a leader, the layout may be old, and an operator may have removed the member since.
             let reason = if self.has_leader() {
@@ -85,35 +85,35 @@ impl Cluster {
     /// A hello only shows how a node was when the link came up. The node may have founded a cluster of its own since,
     /// and must then learn that this one exists.
     pub fn remind_unadmitted(&self, out: &mut Outbox) {
-        let Some(layout) = self.membership() else { return };
+        let Some(layout) = self.layout_as_member() else { return };
         let awaits_admission = |peer: &&Hello| peer.cluster.is_none() && claims_place(layout, peer);
         for peer in self.linked.values().filter(awaits_admission) {
             let message = ClusterMessage::Adopt(Box::new(layout.clone()));
-            out.send(peer.node, None, self.layout_at, message);
+            out.send_after(peer.node, self.layout_at, message);
         }
     }
 
     /// Remembers that a node was refused because a member has its name.
     pub fn note_namesake(&mut self, now: Mono, who: &Hello) {
         if let Some(layout) = &self.layout {
-            self.namesakes.note(now, layout, who);
+            self.namesakes.refuse_for_good(now, layout, who);
         }
     }
 
     /// Checks a node that claims to be a member with a new data folder. The shell has dialled the member's address, and
-    /// `found` is the node that has answered there.
+    /// `at_address` is the node that has answered there.
     ///
     /// # Errors
     ///
-    /// If it claims the place of a member, but is not the node that was `found`. The failed claim is remembered.
+    /// If it claims the place of a member, but is not the node `at_address`. The failed claim is remembered.
     pub fn check_claim(
         &mut self,
         now: Mono,
         who: &Hello,
-        found: Option<Replica>,
+        at_address: Option<Replica>,
     ) -> Result<(), BadClaim> {
         match &self.layout {
-            Some(layout) => self.namesakes.check_claim(now, layout, who, found),
+            Some(layout) => self.namesakes.check_claim(now, layout, who, at_address),
             None => Ok(()),
         }
     }
@@ -121,12 +121,14 @@ impl Cluster {
     /// The names of the members whose namesakes were refused lately, each with the address of the latest one.
     #[must_use]
     pub fn namesakes(&self, now: Mono) -> BTreeMap<String, String> {
-        self.membership().map(|layout| self.namesakes.recent(now, layout)).unwrap_or_default()
+        self.layout_as_member()
+            .map(|layout| self.namesakes.recently_refused(now, layout))
+            .unwrap_or_default()
     }
 
     /// Why a node cannot be admitted as it is, if there is a reason. `size` describes the cluster that it is in now.
     fn reason_to_refuse(&self, who: &Hello, size: ClusterSize) -> Option<JoinConflict> {
-        let layout = self.membership()?;
+        let layout = self.layout_as_member()?;
         // A node without a cluster reports zero members.
         let is_merge = size.members > 0;
         if size.members > 1 {

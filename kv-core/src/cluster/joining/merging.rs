@@ -14,63 +14,65 @@ use super::Merge;
 use crate::cluster::{CHANGE_TIMEOUT, Cluster, PendingChange};
 use crate::io::outbox::Outbox;
 use crate::model::error::{Conflict, JoinConflict, RequestError, Unavailable};
-use crate::model::id::{ClusterId, LogPosition, NodeId, RequestId};
+use crate::model::id::{ClusterId, NodeId, RequestId};
 use crate::model::message::cluster::{ClusterMessage, ClusterSize};
 use crate::model::time::Now;
 
 impl Cluster {
-    /// Handles an invitation to merge this node's cluster with that of another node, which has the id `theirs`.
+    /// Handles an invitation to merge this node's cluster with that of another node, which has the id `their_cluster`.
     pub fn on_invite(
         &mut self,
         now: Now,
         from: NodeId,
-        theirs: Option<ClusterId>,
-        size: ClusterSize,
+        their_cluster: Option<ClusterId>,
+        their_size: ClusterSize,
         out: &mut Outbox,
     ) {
-        let mine = self.size();
-        if let Some(conflict) = self.reason_to_decline(mine, theirs, size) {
+        let own_size = self.size();
+        if let Some(conflict) = self.reason_to_decline(own_size, their_cluster, their_size) {
             let reason = RequestError::from(conflict);
             let message = ClusterMessage::JoinRefused(reason.clone());
-            out.send(from, None, LogPosition::START, message);
+            out.send_without_sync(from, message);
             // The client may have sent its request to either node.
             self.refuse_merges(from, &reason, out);
-        } else if theirs.is_some_and(|theirs| self.yields_to(mine, theirs, size)) {
+        } else if their_cluster
+            .is_some_and(|their_cluster| self.yields_to(own_size, their_cluster, their_size))
+        {
             self.joining.merging = Some(Merge { via: from, until: now.mono + CHANGE_TIMEOUT });
             self.ask_to_join(from, out);
             self.update_retry_timer(now.mono);
         } else {
             // The other node is the one to join, so the invitation goes back.
-            out.send(from, None, self.layout_at, ClusterMessage::Invite { size: mine });
+            out.send_after(from, self.layout_at, ClusterMessage::Invite { size: own_size });
         }
     }
 
     /// Why this node's cluster cannot merge with the one that has invited it, if there is a reason.
     fn reason_to_decline(
         &self,
-        mine: ClusterSize,
-        theirs: Option<ClusterId>,
+        own_size: ClusterSize,
+        their_cluster: Option<ClusterId>,
         their_size: ClusterSize,
     ) -> Option<JoinConflict> {
-        let theirs = match theirs {
+        let their_cluster = match their_cluster {
             Some(cluster) if their_size.members > 0 => cluster,
             _ => return Some(JoinConflict::InviterWithoutCluster),
         };
-        if self.layout.is_some() && mine.partitions != their_size.partitions {
+        if self.layout.is_some() && own_size.partitions != their_size.partitions {
             return Some(JoinConflict::Partitions {
-                newcomer: mine.partitions,
+                newcomer: own_size.partitions,
                 cluster: their_size.partitions,
             });
         }
-        if mine.members > 1 && their_size.members > 1 {
+        if own_size.members > 1 && their_size.members > 1 {
             return Some(JoinConflict::SeveralMembers);
         }
 
-        if self.yields_to(mine, theirs, their_size) {
-            if mine.has_users && self.me.cluster != Some(theirs) {
+        if self.yields_to(own_size, their_cluster, their_size) {
+            if own_size.has_users && self.me.cluster != Some(their_cluster) {
                 return Some(JoinConflict::HasUsers);
             }
-            if mine.holds_keys {
+            if own_size.holds_keys {
                 return Some(JoinConflict::HoldsKeys);
             }
         }
@@ -85,13 +87,18 @@ impl Cluster {
     }
 
     /// Whether this node's cluster joins the other one, and not the other way round.
-    fn yields_to(&self, mine: ClusterSize, theirs: ClusterId, their_size: ClusterSize) -> bool {
-        match (mine.members, their_size.members) {
+    fn yields_to(
+        &self,
+        own_size: ClusterSize,
+        their_cluster: ClusterId,
+        their_size: ClusterSize,
+    ) -> bool {
+        match (own_size.members, their_size.members) {
             // This node has no cluster to give up.
             (0, _) => true,
             // Of two single nodes, the one without users joins, or else the one with the greater cluster id.
-            (1, 1) if mine.has_users != their_size.has_users => their_size.has_users,
-            (1, 1) => self.me.cluster.is_some_and(|own| theirs < own),
+            (1, 1) if own_size.has_users != their_size.has_users => their_size.has_users,
+            (1, 1) => self.me.cluster.is_some_and(|own| their_cluster < own),
             (1, _) => true,
             _ => false,
         }
@@ -105,7 +112,7 @@ impl Cluster {
         peer: NodeId,
         out: &mut Outbox,
     ) {
-        let Some(layout) = self.membership() else {
+        let Some(layout) = self.layout_as_member() else {
             let was_removed = self.layout.is_some();
             return out.refuse(
                 id,
@@ -120,7 +127,7 @@ impl Cluster {
         }
 
         let invite = ClusterMessage::Invite { size: self.size() };
-        out.send(peer, None, self.layout_at, invite);
+        out.send_after(peer, self.layout_at, invite);
         self.pending.insert(now.mono, id, PendingChange::Merge(peer));
         self.update_retry_timer(now.mono);
     }

@@ -37,12 +37,12 @@ struct Waiting {
 impl Exports {
     /// Reads a page from a pin of this node, or asks the member that has the pin.
     ///
-    /// `last_id` is the last correlation id that was used for such a request, and is increased if a member is asked.
+    /// If a member is asked, the question takes the id after `last_correlation`.
     /// `waits` records the reads of the disk that this request waits for.
     pub(super) fn read(
         &mut self,
         env: &mut Env<'_>,
-        last_id: &mut CorrelationId,
+        last_correlation: &mut CorrelationId,
         id: RequestId,
         cursor: ExportCursor,
         reply_limit: ReplyLimit,
@@ -60,12 +60,12 @@ impl Exports {
                 Poll::Pending => {}
             }
         } else if env.peers.reachable().contains(&member) {
-            *last_id += 1;
+            *last_correlation += 1;
             self.waiting.insert(
-                *last_id,
+                *last_correlation,
                 Waiting { id, member, deadline: now + pinned_snapshots::TIMEOUT },
             );
-            let read = ExportMessage::Read { correlation: *last_id, cursor, reply_limit };
+            let read = ExportMessage::Read { correlation: *last_correlation, cursor, reply_limit };
             env.out.send_unordered(member, LogPosition::START, Message::Export(read));
         } else {
             env.out.refuse(id, Unavailable::PinLost);
@@ -97,7 +97,7 @@ impl Exports {
             ExportMessage::Page { correlation, result } => {
                 if let Some(Waiting { id, .. }) = self.waiting.remove(&correlation) {
                     // The member has already waited for its own log, and nothing here depends on this node's log.
-                    env.out.reply(id, LogPosition::START, result.map(Reply::Exported));
+                    env.out.reply_at_once(id, result.map(Reply::Exported));
                 }
             }
         }

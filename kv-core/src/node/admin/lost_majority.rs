@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 use super::{Env, removal};
 use crate::cluster::PendingChange;
 use crate::model::error::{Conflict, RequestError, Unavailable};
-use crate::model::id::{LogPosition, NodeId, Replica, RequestId, ShardId};
+use crate::model::id::{NodeId, Replica, RequestId, ShardId};
 use crate::model::message::CorrelationId;
 use crate::model::message::cluster::{ClusterCommand, ClusterMessage, ReplicaReport};
 use crate::model::request::Reply;
@@ -40,11 +40,11 @@ pub(crate) struct Surveys {
 struct Survey {
     purpose: Purpose,
     deadline: Mono,
-    reports: Reports,
+    reports: ReportsByMember,
 }
 
 /// What each member has said about its replicas.
-type Reports = BTreeMap<Replica, Vec<ReplicaReport>>;
+type ReportsByMember = BTreeMap<Replica, Vec<ReplicaReport>>;
 
 /// What happens with the list of lost shards that a survey finds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,21 +78,21 @@ impl Purpose {
 }
 
 impl Surveys {
-    /// Begins a survey, with this node's own replicas as its first report. The survey takes the id after `last_id`.
+    /// Begins a survey, with this node's own replicas as its first report. Its id follows `last_correlation`.
     pub(super) fn begin(
         &mut self,
         env: &mut Env<'_>,
-        last_id: &mut CorrelationId,
+        last_correlation: &mut CorrelationId,
         purpose: Purpose,
     ) {
         if let Some(id) = purpose.client()
-            && env.cluster.membership().is_none()
+            && !env.cluster.is_member()
         {
             return env.out.refuse(id, Unavailable::NotMember);
         }
 
-        *last_id += 1;
-        let correlation = *last_id;
+        *last_correlation += 1;
+        let correlation = *last_correlation;
         let own_reports = env.strong.report_replicas(env.groups);
         let reports = [(env.cluster.hello().replica(), own_reports)].into();
         let deadline = env.now.mono + env.settings.span(Setting::GossipAllowedMs) + TIMEOUT;
@@ -123,7 +123,7 @@ impl Surveys {
     pub(super) fn review(&mut self, env: &mut Env<'_>) -> bool {
         let leads = metadata::is_leader(env.groups);
         let must_finish =
-            env.cluster.membership().is_some_and(|layout| layout.recovers_shards) && leads;
+            env.cluster.layout_as_member().is_some_and(|layout| layout.recovers_shards) && leads;
         if !must_finish {
             self.open.retain(|_, survey| survey.purpose != Purpose::FinishRecovery);
         }
@@ -165,7 +165,7 @@ impl Surveys {
             Some(_) => {
                 for (node, _) in silent {
                     let survey = ClusterMessage::Survey { correlation };
-                    env.out.send(*node, None, LogPosition::START, survey);
+                    env.out.send_without_sync(*node, survey);
                 }
                 return;
             }
@@ -211,13 +211,16 @@ fn act_on_result(
                 Some(lost) => env.out.refuse(id, Conflict::MajorityLost { shard: lost.shard }),
                 None => {
                     let force = true;
-                    env.request_change(id, removal::change(env.cluster.membership(), node, force));
+                    env.request_change(
+                        id,
+                        removal::change(env.cluster.layout_as_member(), node, force),
+                    );
                 }
             }
         }
         // What remains is the list for `Find`, or the error for any client.
         (Purpose::Find(id) | Purpose::Recover(id, _) | Purpose::Remove(id, _), result) => {
-            env.out.reply(id, LogPosition::START, result.map(Reply::LostShards));
+            env.out.reply_at_once(id, result.map(Reply::LostShards));
         }
     }
 }
@@ -232,7 +235,7 @@ pub(super) fn may_have_lost_shards(layout: Option<&Layout>, reachable: &BTreeSet
 }
 
 /// The shards that cannot elect a leader, according to the reports of the members.
-fn lost_shards(layout: &Layout, reports: &Reports) -> Vec<LostShard> {
+fn lost_shards(layout: &Layout, reports: &ReportsByMember) -> Vec<LostShard> {
     let members = || {
         reports.iter().filter(|(replica, _)| layout.is_member(replica.node, replica.incarnation))
     };

@@ -32,13 +32,13 @@ pub(super) fn obstacle(
     if !reachable.contains(&node) {
         return Some(Conflict::CannotHandOver { member: member.name.as_str().into() });
     }
-    let shard = stuck_without(layout, reachable, node)?;
+    let shard = first_shard_without_majority(layout, reachable, node)?;
     Some(Conflict::NeededForMajority { member: member.name.as_str().into(), shard })
 }
 
 /// The first shard that has no majority of reachable replicas, either now or after the removal. A shard needs the
 /// first majority to move off the leaving member, and the second to go on serving.
-fn stuck_without(
+fn first_shard_without_majority(
     layout: &Layout,
     reachable: &BTreeSet<NodeId>,
     leaving: NodeId,

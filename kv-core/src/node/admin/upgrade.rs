@@ -19,7 +19,7 @@ pub(super) fn version_to_finalize(
     cluster: &Cluster,
     reachable: &BTreeSet<NodeId>,
 ) -> Result<ClusterVersion, RequestError> {
-    let layout = cluster.membership().ok_or(Unavailable::NotMember)?;
+    let layout = cluster.layout_as_member().ok_or(Unavailable::NotMember)?;
     let me = cluster.hello();
     let running_release = |node| {
         if !reachable.contains(&node) {

@@ -5,8 +5,8 @@
 //! heartbeats have all come through others is known only by *hearsay*.
 //!
 //! The *seeker* sends a search along the trail of the *target*, and the search collects its path. The target then opens
-//! the detour backwards along that path. Each member keeps its real links in `links`, and in `ends` the members that
-//! it reaches by a detour.
+//! the detour backwards along that path. Each member keeps its real links in `links`, and in `far_ends` the members
+//! that it reaches by a detour.
 //!
 //! For example, n1 has lost its link to n3, but n2 still brings it the heartbeats of n3. n1 sends a search to n2, which
 //! passes it to n3 with the path n1, n2, n3. n3 sends `Open` to n2, and n2 passes that to n1.
@@ -25,7 +25,7 @@ use crate::model::message::gossip::Heartbeat;
 use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// The most hops that a search may take. Trails change while it follows them, so it could go in circles.
-const STEPS_MAX: u8 = 32;
+const HOPS_MAX: u8 = 32;
 
 impl Detours {
     /// Takes in the heartbeats that a member knows, and looks for those members that are alive but out of reach.
@@ -44,13 +44,15 @@ impl Detours {
 
     /// Begins a search for a member without a link, if it is known only by hearsay and has no detour yet.
     pub(super) fn seek(&self, env: &mut Env<'_>, target: NodeId) {
-        if takes_detours(env) && self.trails.is_hearsay(target) && !self.ends.contains_key(&target)
+        if takes_detours(env)
+            && self.trails.is_hearsay(target)
+            && !self.far_ends.contains_key(&target)
         {
             let search = Search {
                 seeker: env.me.clone(),
                 target,
                 path: vec![env.me.node],
-                steps_left: STEPS_MAX,
+                steps_left: HOPS_MAX,
             };
             self.follow_trail(env, search);
         }
@@ -68,7 +70,7 @@ impl Detours {
             |node: &NodeId| self.links.contains_key(node) && !self.trails.is_hearsay(*node);
         if let Some(nearest) = search.path.iter().position(has_working_link) {
             search.path.truncate(nearest + 1);
-            extend(&mut search.path, me);
+            extend_path(&mut search.path, me);
         }
 
         if search.target != me {
@@ -80,12 +82,13 @@ impl Detours {
         } else {
             self.last_number += 1;
             let id = (me, self.last_number);
-            self.on_open(env, None, id, search, env.me.clone());
+            let passed_on_by = None;
+            self.on_open(env, passed_on_by, id, search, env.me.clone());
         }
     }
 
     fn has_link_or_detour(&self, node: NodeId) -> bool {
-        self.links.contains_key(&node) || self.ends.contains_key(&node)
+        self.links.contains_key(&node) || self.far_ends.contains_key(&node)
     }
 
     /// Sends a search to the node that has brought the latest heartbeat of its target.
@@ -96,7 +99,7 @@ impl Detours {
         if self.has_link_or_detour(next) {
             // If the next node is itself reached by a detour, the members on that detour become part of the path.
             for &node in self.between(next).iter().chain([&next]) {
-                extend(&mut search.path, node);
+                extend_path(&mut search.path, node);
             }
             send(env, next, DetourMessage::Seek(Search { steps_left, ..search }));
         }
@@ -122,7 +125,7 @@ impl Detours {
         let accepts_peer = |peer: &Hello| {
             env.layout.is_some_and(|layout| layout.is_member(peer.node, peer.incarnation))
                 && !self.links.contains_key(&peer.node)
-                && self.ends.get(&peer.node).is_none_or(|end| is_same_process(&end.peer, peer))
+                && self.far_ends.get(&peer.node).is_none_or(|end| is_same_process(&end.peer, peer))
                 && detour.far_end() == Some(peer.node)
         };
 
@@ -159,7 +162,7 @@ impl Detours {
 }
 
 /// Adds a member to a path. If it is there already, this cuts off the circle instead.
-fn extend(path: &mut Vec<NodeId>, node: NodeId) {
+fn extend_path(path: &mut Vec<NodeId>, node: NodeId) {
     if let Some(index) = path.iter().position(|member| *member == node) {
         path.truncate(index);
     }

@@ -40,13 +40,13 @@ impl Trail {
 
 impl Trails {
     /// Notes the heartbeats that `informant` has sent. Returns the members that need a detour: those that have a new
-    /// heartbeat, are known only by hearsay, and have no link according to `is_missing`.
+    /// heartbeat, are known only by hearsay, and lack a link.
     pub(super) fn note(
         &mut self,
         layout: &Layout,
         informant: NodeId,
         beats: &[Heartbeat],
-        is_missing: impl Fn(NodeId) -> bool,
+        lacks_link: impl Fn(NodeId) -> bool,
     ) -> Vec<NodeId> {
         let mut need_detour = Vec::new();
         // The heartbeats come in almost the order of the map, so each lookup first tries the place after the last one.
@@ -62,7 +62,7 @@ impl Trails {
                 Some(trail) if boot == trail.latest.boot => {
                     trail.latest = latest;
                     trail.informant = informant;
-                    if trail.is_hearsay() && is_missing(node) {
+                    if trail.is_hearsay() && lacks_link(node) {
                         need_detour.push(node);
                     }
                 }

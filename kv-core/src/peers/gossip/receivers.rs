@@ -18,7 +18,7 @@ use crate::primitives::pairs::Pairs;
 use crate::primitives::rng::Rng;
 
 /// For how many rounds a node gossips to a member that has not heard of it.
-const EXTRA_ROUNDS: u64 = 10;
+const ROUNDS_FOR_UNINFORMED: u64 = 10;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Receivers {
@@ -47,12 +47,12 @@ impl Receivers {
         // Over working links, a heartbeat reaches everybody within this many rounds.
         let rounds_to_spread = u64::from(members.len().ilog2());
         if rounds_behind > rounds_to_spread {
-            self.inform(me, from);
+            self.add_uninformed(me, from);
         }
     }
 
     /// Includes a member in the next rounds, even if it is no partner.
-    pub(super) fn inform(&mut self, me: Heartbeat, node: NodeId) {
+    pub(super) fn add_uninformed(&mut self, me: Heartbeat, node: NodeId) {
         if self.members_if_large.is_some() {
             self.uninformed.insert(node, me.version);
         }
@@ -72,8 +72,9 @@ impl Receivers {
 
         let mut partners = partners::of(me.node, members, &is_up);
         partners.retain(|node| linked.binary_search(node).is_ok());
-        self.uninformed
-            .retain(|node, round| me.version <= round + EXTRA_ROUNDS && !partners.contains(&node));
+        self.uninformed.retain(|node, round| {
+            me.version <= round + ROUNDS_FOR_UNINFORMED && !partners.contains(&node)
+        });
 
         // There are usually `FAN_OUT` partners, but each *silent* one, which does not count as up, adds its own
         // partners to the list. So the number of receivers is limited, and separately for each kind: many silent

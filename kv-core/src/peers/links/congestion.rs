@@ -120,13 +120,13 @@ impl Congestion {
         let is_congested = limits.is_large(self.backlog)
             && self.backlog.copies > limit_by_speed.min(limit_by_memory)
             && !self.is_stuck(now);
-        update(&mut self.is_congested, is_congested)
+        set_and_return_change(&mut self.is_congested, is_congested)
     }
 
     /// Decides whether the link is crowded. Returns the new state if it has changed.
     pub(super) fn update_crowded(&mut self, now: Mono, has_many_copies: bool) -> Option<bool> {
         let is_crowded = has_many_copies && !self.is_stuck(now);
-        update(&mut self.is_crowded, is_crowded)
+        set_and_return_change(&mut self.is_crowded, is_crowded)
     }
 
     /// Whether the link must be closed to free memory. `all_bytes` is the size of all large backlogs together.
@@ -148,7 +148,7 @@ impl Congestion {
 }
 
 /// Sets a flag. Returns its new value if that is a change.
-fn update(flag: &mut bool, value: bool) -> Option<bool> {
+fn set_and_return_change(flag: &mut bool, value: bool) -> Option<bool> {
     if *flag == value {
         return None;
     }

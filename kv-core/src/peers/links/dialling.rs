@@ -43,13 +43,13 @@ const PAUSE_MAX: Micros = Micros::from_millis(2_000);
 
 /// The longest pause for an address that does not answer, so that a node which starts there is found within
 /// [`LINKED_WITHIN`].
-const SILENT_PAUSE_MAX: Micros = Micros::from_millis(400);
+const UNREACHABLE_PAUSE_MAX: Micros = Micros::from_millis(400);
 
-/// In a large cluster, the longest pause for a silent address is this time for each other member.
+/// In a large cluster, the longest pause for an unreachable address is this time for each other member.
 ///
-/// With more than ten others, that exceeds [`SILENT_PAUSE_MAX`] and replaces it. Each member then dials the address
-/// less often, but all of them dial it, so one still does in time.
-const SILENT_PAUSE_PER_MEMBER: Micros = Micros::from_millis(40);
+/// With more than ten others, that exceeds [`UNREACHABLE_PAUSE_MAX`] and replaces it. Each member then dials the
+/// address less often, but all of them dial it, so one still does in time.
+const UNREACHABLE_PAUSE_PER_MEMBER: Micros = Micros::from_millis(40);
 
 /// How long a link must last before the pauses start small again.
 const STABLE_AFTER: Micros = Micros::from_millis(5_000);
@@ -73,7 +73,7 @@ pub struct Peers<'a> {
 pub enum DialOutcome {
     /// The node with this id has answered, and has introduced itself.
     Answered(NodeId),
-    /// There was no answer. The constants above call such an address *silent*.
+    /// There was no answer.
     Unreachable,
     /// There was an answer, but not from a node that this one can link to.
     Refused,
@@ -87,9 +87,9 @@ pub struct Dialler {
     me: NodeId,
     seeds: Vec<String>,
     /// The addresses that are being dialled, or were recently.
-    targets: BTreeMap<String, Redial>,
+    redials: BTreeMap<String, Redial>,
     /// The number of other members. `None` until the first call of [`Self::take_due`].
-    member_count: Option<u64>,
+    other_members: Option<u64>,
     /// The nodes that were linked at the last call of [`Self::take_due`]. The next call finds the lost links by these.
     linked: BTreeSet<NodeId>,
     rng: Rng,
@@ -102,8 +102,8 @@ impl Dialler {
         Self {
             me,
             seeds,
-            targets: BTreeMap::new(),
-            member_count: None,
+            redials: BTreeMap::new(),
+            other_members: None,
             linked: BTreeSet::new(),
             rng: Rng::new(entropy),
         }
@@ -112,20 +112,22 @@ impl Dialler {
     /// The addresses to dial now, each with the node expected there, if that is known. Call it whenever the peers have
     /// changed, a dial has ended, or the deadline has come.
     pub fn take_due(&mut self, now: Mono, peers: Peers<'_>) -> BTreeMap<String, Option<NodeId>> {
-        let is_starting = self.member_count.is_none();
-        self.member_count = Some(peers.members.len() as u64);
+        let is_starting = self.other_members.is_none();
+        self.other_members = Some(peers.members.len() as u64);
         let mut wanted = self.wanted(peers);
         let had_link = core::mem::replace(&mut self.linked, peers.linked.keys().copied().collect());
 
         // An address that is no longer wanted is forgotten, but not at once: if its link breaks again soon, its pause
         // must go on growing.
-        self.targets.retain(|address, target| {
-            wanted.contains_key(address) || self.seeds.contains(address) || target.is_recent(now)
+        self.redials.retain(|address, redial| {
+            wanted.contains_key(address)
+                || self.seeds.contains(address)
+                || redial.is_dialling_or_just_answered(now)
         });
 
         // Of the wanted addresses, only those remain whose dial begins now.
         wanted.retain(|address, expected| {
-            // This is the pause before the first dial, so it matters only for an address that is not a target yet.
+            // This is the pause before the first dial, so it matters only for an address that is new in `redials`.
             let pause = match *expected {
                 // Messages wait for this dial.
                 Some(node) if peers.waking.contains(&node) => Micros(0),
@@ -135,11 +137,11 @@ impl Dialler {
                 Some(node) if !is_starting && node < self.me => YIELDING_PAUSE,
                 _ => FIRST_PAUSE,
             };
-            let target = self
-                .targets
+            let redial = self
+                .redials
                 .entry(address.clone())
                 .or_insert_with(|| Redial::at(now + with_jitter(pause, &mut self.rng)));
-            target.begin_if_due(now)
+            redial.begin_if_due(now)
         });
         wanted
     }
@@ -147,18 +149,18 @@ impl Dialler {
     /// Handles the end of a dial. Returns whether it was the first of a series of dials to this address, so that the
     /// caller can log only the first failure.
     pub fn on_ended(&mut self, now: Mono, address: &str, outcome: DialOutcome) -> bool {
-        let Some(target) = self.targets.get_mut(address) else { return false };
+        let Some(redial) = self.redials.get_mut(address) else { return false };
         // Each dial that ends doubles the pause, so only the first one finds the smallest.
-        let is_first = target.pause == PAUSE_MIN;
-        target.end(now, outcome, self.member_count.unwrap_or(0), &mut self.rng);
+        let is_first = redial.pause == PAUSE_MIN;
+        redial.end(now, outcome, self.other_members.unwrap_or(0), &mut self.rng);
         is_first
     }
 
     /// When to call [`Self::take_due`] again, after a call at `now`.
     #[must_use]
     pub fn next_deadline(&self, now: Mono) -> Mono {
-        // A target that is still overdue was not wanted in that call. Its time must not wake the shell again and again.
-        let later = self.targets.values().filter_map(Redial::due).filter(|at| now < *at);
+        // A dial that is still overdue was not wanted in that call. Its time must not wake the shell again and again.
+        let later = self.redials.values().filter_map(Redial::due).filter(|at| now < *at);
         later.min().unwrap_or(now + PAUSE_MAX)
     }
 
@@ -171,7 +173,7 @@ impl Dialler {
             for seed in &self.seeds {
                 // A seed's address may differ from the one that its node states. So a linked node also counts as the
                 // seed if it is the one that last answered there.
-                let answer = self.targets.get(seed).and_then(|target| target.answered);
+                let answer = self.redials.get(seed).and_then(|redial| redial.answered);
                 let last_answered = answer.map(|answer| answer.node);
                 let is_seed =
                     |peer: &Hello| peer.address == *seed || Some(peer.node) == last_answered;
@@ -232,7 +234,8 @@ impl Redial {
     /// Handles the end of a dial, on a node with this many other members.
     pub fn end(&mut self, now: Mono, outcome: DialOutcome, members: u64, rng: &mut Rng) {
         if outcome == DialOutcome::Unreachable {
-            let pause_max = SILENT_PAUSE_MAX.max(Micros(SILENT_PAUSE_PER_MEMBER.0 * members));
+            let pause_max =
+                UNREACHABLE_PAUSE_MAX.max(Micros(UNREACHABLE_PAUSE_PER_MEMBER.0 * members));
             self.pause = self.pause.min(pause_max);
         }
 
@@ -245,7 +248,7 @@ impl Redial {
 
         if let DialOutcome::Answered(node) = outcome {
             // An answer makes the pauses small again, unless the previous answer was recent: that link broke soon.
-            if !self.is_recent(now) {
+            if !self.is_dialling_or_just_answered(now) {
                 self.pause = PAUSE_MIN;
             }
             self.answered = Some(LastAnswer { node, at: now });
@@ -262,7 +265,7 @@ impl Redial {
     }
 
     /// Whether a dial is in progress, or one was answered within the last [`STABLE_AFTER`].
-    fn is_recent(&self, now: Mono) -> bool {
+    fn is_dialling_or_just_answered(&self, now: Mono) -> bool {
         self.state == State::Dialling
             || self.answered.is_some_and(|answer| now <= answer.at + STABLE_AFTER)
     }

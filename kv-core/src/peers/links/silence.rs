@@ -17,11 +17,11 @@ const SILENT_CHECKS: u32 = 6;
 
 /// Replaces [`SILENT_CHECKS`] for a link that trickles. It also applies until the first byte arrives, because the peer
 /// may still be deciding whether to keep the connection.
-const PATIENT_CHECKS: u32 = 20;
+const SILENT_CHECKS_IF_TRICKLING: u32 = 20;
 
 /// For how many checks a trickle is remembered. One trickle proves nothing, because a cut in the middle of a frame
-/// causes one, too. So only a second trickle within this time raises the limit to [`PATIENT_CHECKS`].
-const TRICKLE_CHECKS: u32 = 20;
+/// causes one, too. So only a second trickle within this time raises the limit to [`SILENT_CHECKS_IF_TRICKLING`].
+const TRICKLE_MEMORY_CHECKS: u32 = 20;
 
 /// What has happened on a connection since the last check.
 #[derive(Clone, Copy, Debug)]
@@ -48,8 +48,8 @@ pub enum Pulse {
 /// Watches one end of a connection.
 #[derive(Clone, Debug)]
 pub struct Liveness {
-    /// Each trickle adds [`TRICKLE_CHECKS`], and each other check subtracts 1. So this exceeds that constant only after
-    /// two trickles in a short time.
+    /// Each trickle adds [`TRICKLE_MEMORY_CHECKS`], and each other check subtracts 1. So this exceeds that constant
+    /// only after two trickles in a short time.
     trickle_score: u32,
     /// How many checks in a row have found no byte.
     empty_checks: u32,
@@ -59,7 +59,7 @@ pub struct Liveness {
 
 impl Default for Liveness {
     fn default() -> Self {
-        Self { trickle_score: 0, empty_checks: 0, empty_checks_max: PATIENT_CHECKS }
+        Self { trickle_score: 0, empty_checks: 0, empty_checks_max: SILENT_CHECKS_IF_TRICKLING }
     }
 }
 
@@ -71,15 +71,16 @@ impl Liveness {
     pub fn check(&mut self, traffic: Traffic) -> Pulse {
         self.empty_checks = if traffic.has_heard { 0 } else { self.empty_checks.saturating_add(1) };
         self.trickle_score = if traffic.trickles {
-            (self.trickle_score + TRICKLE_CHECKS).min(2 * TRICKLE_CHECKS)
+            (self.trickle_score + TRICKLE_MEMORY_CHECKS).min(2 * TRICKLE_MEMORY_CHECKS)
         } else {
             self.trickle_score.saturating_sub(1)
         };
 
         // The limit does not change during a silence, although the score fades.
         if traffic.has_heard {
-            let keeps_trickling = self.trickle_score > TRICKLE_CHECKS;
-            self.empty_checks_max = if keeps_trickling { PATIENT_CHECKS } else { SILENT_CHECKS };
+            let keeps_trickling = self.trickle_score > TRICKLE_MEMORY_CHECKS;
+            self.empty_checks_max =
+                if keeps_trickling { SILENT_CHECKS_IF_TRICKLING } else { SILENT_CHECKS };
         }
 
         if self.empty_checks_max <= self.empty_checks {

@@ -14,27 +14,27 @@ use crate::cluster::health::{Finding, Problem};
 use crate::model::status::Agreement;
 
 /// One finding for each group and each kind of disagreement.
-pub(super) fn findings(seen: &Observations<'_>) -> Vec<Finding> {
+pub(super) fn findings(observed: &Observations<'_>) -> Vec<Finding> {
     let mut found: BTreeMap<(Agreement, Option<u32>), Vec<u16>> = BTreeMap::new();
-    for (member, report) in seen.reports() {
+    for (member, report) in observed.reports() {
         for replica in &report.disagreements {
             found.entry((replica.agreement, replica.shard)).or_default().push(member);
         }
     }
-    let finding = |((agreement, shard), members)| finding(seen, agreement, shard, members);
+    let finding = |((agreement, shard), members)| finding(observed, agreement, shard, members);
     found.into_iter().filter_map(finding).collect()
 }
 
 /// The finding about the members whose replicas of one group have the same kind of disagreement.
 fn finding(
-    seen: &Observations<'_>,
+    observed: &Observations<'_>,
     agreement: Agreement,
     shard: Option<u32>,
     members: Vec<u16>,
 ) -> Option<Finding> {
     let what = shard
         .map_or_else(|| "the metadata group".into(), |shard| format!("shard {shard} of strong"));
-    let names = seen.names(&members);
+    let names = observed.names(&members);
     let has = by_number(&members, "has", "have");
     let look_for_cause =
         "Save the log, test the memory of that machine, and report a bug if it is sound.";
@@ -67,7 +67,7 @@ fn finding(
                 Some(_) => "The shard has stopped, so requests for its keys fail.",
                 None => "Members, users, roles and settings cannot be changed.",
             },
-            dispute_advice(seen, shard),
+            dispute_advice(observed, shard),
         ),
     };
 
@@ -87,14 +87,16 @@ fn finding(
 ///
 /// Choosing one replica drops the data of the others. So that is not advised while a voter is down that may return, and
 /// complete a majority.
-fn dispute_advice(seen: &Observations<'_>, shard: Option<u32>) -> String {
-    let voters = seen.group(shard).map_or(&[][..], |group| &group.voters);
+fn dispute_advice(observed: &Observations<'_>, shard: Option<u32>) -> String {
+    let voters = observed.group(shard).map_or(&[][..], |group| &group.voters);
     // A silent member is expected back, unless it has been silent for longer than a restart takes, or its machine now
     // runs with a new data folder (it is *unadmitted*).
     let may_return = |member| {
-        seen.report(member).is_none() && !seen.is_long_silent(member) && !seen.is_unadmitted(member)
+        observed.report(member).is_none()
+            && !observed.is_long_silent(member)
+            && !observed.is_unadmitted(member)
     };
-    if voters.iter().any(|name| may_return(seen.place(name))) {
+    if voters.iter().any(|name| may_return(observed.position_of(name))) {
         return "Start all its replicas.".into();
     }
 

@@ -29,7 +29,7 @@ const CERTIFICATE_WARNING_S: i64 = 14 * 86_400;
 
 /// The findings about one member. `member` is its index in the list of members, by which findings name it.
 pub(super) fn findings(
-    seen: &Observations<'_>,
+    observed: &Observations<'_>,
     member: u16,
     report: &MemberReport,
 ) -> impl Iterator<Item = Finding> {
@@ -40,17 +40,17 @@ pub(super) fn findings(
         impairment,
         full_disk,
         damage,
-        outdated,
-        clock,
-        certificate,
+        outdated_folder,
+        wrong_clock,
+        expiring_certificate,
         near_limit,
-        stop,
-        old_users,
+        planned_stop,
+        unconfirmed_users,
     ]
     .map(|check| check(report));
     found
         .into_iter()
-        .chain([lag(seen, report)])
+        .chain([lag(observed, report)])
         .flatten()
         .map(move |finding| Finding { members: [member].into(), ..finding })
 }
@@ -89,13 +89,13 @@ fn hung_disk(MemberReport { name, disk_hangs, .. }: &MemberReport) -> Option<Fin
 }
 
 fn slow_disk(MemberReport { name, vitals, .. }: &MemberReport) -> Option<Finding> {
-    let us = vitals.as_ref()?.sync_p99_us.filter(|us| SYNC_US_MAX < *us)?;
+    let sync_us = vitals.as_ref()?.sync_p99_us.filter(|sync_us| SYNC_US_MAX < *sync_us)?;
     Some(finding(
         Problem::SlowDisk,
         format!("The disk of {name} is slow."),
         "Writes that need this member wait for it.",
         "Check the disk, and what else uses it.",
-        [format!("Its slowest syncs of the last seconds took about {} ms.", us / 1_000)],
+        [format!("Its slowest syncs of the last seconds took about {} ms.", sync_us / 1_000)],
     ))
 }
 
@@ -174,19 +174,19 @@ fn impairment(MemberReport { name, impaired, lacks_files, .. }: &MemberReport) -
 }
 
 fn full_disk(MemberReport { name, disk_full, vitals, .. }: &MemberReport) -> Option<Finding> {
-    let free = vitals.as_ref().map_or(0, |vitals| vitals.disk_free_bytes);
+    let free_bytes = vitals.as_ref().map_or(0, |vitals| vitals.disk_free_bytes);
     // The size is 0 if it is unknown.
-    let all = vitals.as_ref().map_or(0, |vitals| vitals.disk_bytes);
+    let disk_bytes = vitals.as_ref().map_or(0, |vitals| vitals.disk_bytes);
 
     let (problem, state, consequence) = if *disk_full {
         (Problem::DiskFull, "full", "It accepts only reads and deletes.")
-    } else if all > 0 && free < FREE_BYTES_MIN {
+    } else if disk_bytes > 0 && free_bytes < FREE_BYTES_MIN {
         (
             Problem::DiskFull,
             "full",
             "It will refuse writes once the space that it has reserved is used up.",
         )
-    } else if free < all / 100 * FREE_PERCENT_MIN {
+    } else if free_bytes < disk_bytes / 100 * FREE_PERCENT_MIN {
         (
             Problem::DiskNearlyFull,
             "nearly full",
@@ -196,9 +196,9 @@ fn full_disk(MemberReport { name, disk_full, vitals, .. }: &MemberReport) -> Opt
         return None;
     };
 
-    let evidence = match all {
+    let evidence = match disk_bytes {
         0 => format!("A write on {name} has found no space."),
-        _ => format!("{} of {} are free.", size(free), size(all)),
+        _ => format!("{} of {} are free.", size(free_bytes), size(disk_bytes)),
     };
     let advice = "Enlarge the disk, or delete keys and run kv compact.";
     Some(finding(
@@ -226,7 +226,9 @@ fn damage(MemberReport { name, damaged_ranges, .. }: &MemberReport) -> Option<Fi
 
 /// Reports a member that has lost durable data, for as long as it keeps the copy of its folder from that time. The
 /// member is `refilling` until it has got its data back from the others.
-fn outdated(MemberReport { name, outdated, refilling, .. }: &MemberReport) -> Option<Finding> {
+fn outdated_folder(
+    MemberReport { name, outdated, refilling, .. }: &MemberReport,
+) -> Option<Finding> {
     let OutdatedFolder { path, reason } = outdated.as_ref()?;
     let next = if *refilling {
         "Keep all members running, and keep"
@@ -243,10 +245,10 @@ fn outdated(MemberReport { name, outdated, refilling, .. }: &MemberReport) -> Op
 }
 
 /// Reports a member that is catching up with a Raft group or with `causal`, or after a loss of data.
-fn lag(seen: &Observations<'_>, report: &MemberReport) -> Option<Finding> {
+fn lag(observed: &Observations<'_>, report: &MemberReport) -> Option<Finding> {
     let MemberReport { name, groups, causal_lag, disk_hangs, .. } = report;
     // A lag is `None` for a replica that keeps up. A lag of 0 means that it does not, but by an unknown amount.
-    let behind = |what: &str, lag: u64| match lag {
+    let describe_lag = |what: &str, lag: u64| match lag {
         0 => format!("It does not keep up with {what}."),
         _ => format!("It lacks {} of {what}.", count(lag, "write")),
     };
@@ -254,7 +256,7 @@ fn lag(seen: &Observations<'_>, report: &MemberReport) -> Option<Finding> {
     let mut evidence: Vec<String> = Vec::new();
     for group in groups {
         // A wrong replica has a finding of its own. Without a leader, there is nothing to catch up with.
-        if report.agreement(group.shard).is_wrong() || seen.leader(group.shard).is_none() {
+        if report.agreement(group.shard).is_wrong() || observed.leader(group.shard).is_none() {
             continue;
         }
         let what = group.shard.map_or_else(
@@ -264,11 +266,11 @@ fn lag(seen: &Observations<'_>, report: &MemberReport) -> Option<Finding> {
         let Some(own_lag) = group.lag else { continue };
         // A follower on a slow link does not know how far the leader has come. So the leader's count is used if it is
         // greater.
-        let by_leader = seen.group(group.shard).and_then(|best| best.follower_lags.get(name));
-        evidence.push(behind(&what, own_lag.max(by_leader.copied().unwrap_or(0))));
+        let by_leader = observed.group(group.shard).and_then(|best| best.follower_lags.get(name));
+        evidence.push(describe_lag(&what, own_lag.max(by_leader.copied().unwrap_or(0))));
     }
     if let Some(lag) = causal_lag {
-        evidence.push(behind("causal", *lag));
+        evidence.push(describe_lag("causal", *lag));
     }
     if report.refilling {
         evidence.push("It is refilling after a loss of data.".into());
@@ -292,7 +294,7 @@ fn lag(seen: &Observations<'_>, report: &MemberReport) -> Option<Finding> {
     ))
 }
 
-fn clock(MemberReport { name, clock_error_ms, .. }: &MemberReport) -> Option<Finding> {
+fn wrong_clock(MemberReport { name, clock_error_ms, .. }: &MemberReport) -> Option<Finding> {
     let error = (*clock_error_ms)?;
     let direction = if error > 0 { "ahead" } else { "behind" };
     Some(finding(
@@ -304,10 +306,14 @@ fn clock(MemberReport { name, clock_error_ms, .. }: &MemberReport) -> Option<Fin
     ))
 }
 
-fn certificate(MemberReport { name, vitals, .. }: &MemberReport) -> Option<Finding> {
-    let left = vitals.as_ref()?.certificate_left_s.filter(|left| *left < CERTIFICATE_WARNING_S)?;
-    let when = span(left.unsigned_abs());
-    let state = if left < 0 { format!("expired {when} ago") } else { format!("expires in {when}") };
+fn expiring_certificate(MemberReport { name, vitals, .. }: &MemberReport) -> Option<Finding> {
+    let seconds_left = vitals
+        .as_ref()?
+        .certificate_left_s
+        .filter(|seconds_left| *seconds_left < CERTIFICATE_WARNING_S)?;
+    let when = span(seconds_left.unsigned_abs());
+    let state =
+        if seconds_left < 0 { format!("expired {when} ago") } else { format!("expires in {when}") };
     Some(finding(
         Problem::CertificateExpires,
         format!("The certificate of {name} {state}."),
@@ -318,7 +324,7 @@ fn certificate(MemberReport { name, vitals, .. }: &MemberReport) -> Option<Findi
 }
 
 /// Reports a member that serves no keys, because it cannot be sure that its copy of the users is up to date.
-fn old_users(MemberReport { name, refuses_keys, .. }: &MemberReport) -> Option<Finding> {
+fn unconfirmed_users(MemberReport { name, refuses_keys, .. }: &MemberReport) -> Option<Finding> {
     if !refuses_keys {
         return None;
     }
@@ -332,7 +338,7 @@ fn old_users(MemberReport { name, refuses_keys, .. }: &MemberReport) -> Option<F
     ))
 }
 
-fn stop(MemberReport { name, stopping, .. }: &MemberReport) -> Option<Finding> {
+fn planned_stop(MemberReport { name, stopping, .. }: &MemberReport) -> Option<Finding> {
     if !stopping {
         return None;
     }

@@ -8,14 +8,14 @@ use crate::cluster::health::observations::Observations;
 use crate::cluster::health::{Finding, Problem};
 
 /// Finds the slow links. The report of one end is enough, because the slow link may delay the report of the other end.
-pub(super) fn finding(seen: &Observations<'_>) -> Option<Finding> {
+pub(super) fn finding(observed: &Observations<'_>) -> Option<Finding> {
     // The round trip of each link, in milliseconds. A link is the positions of its two members, the lower one first.
     let mut links = BTreeMap::new();
     let mut evidence = Vec::new();
-    for (one, report) in seen.reports() {
+    for (one, report) in observed.reports() {
         for (name, ms) in &report.slow_links {
-            let other = seen.place(name);
-            if seen.members().contains(&other) {
+            let other = observed.position_of(name);
+            if observed.members().contains(&other) {
                 links.insert([one.min(other), one.max(other)], *ms);
                 evidence.push(format!("{} measures {ms} ms to {name} and back.", report.name));
             }
@@ -25,7 +25,7 @@ pub(super) fn finding(seen: &Observations<'_>) -> Option<Finding> {
     // There is no finding if no link is slow.
     let ms = links.values().max()?;
     let members = Vec::from_iter(links.keys().flatten().copied().collect::<BTreeSet<_>>());
-    let names = seen.names(&members);
+    let names = observed.names(&members);
     Some(Finding {
         problem: Problem::SlowLink,
         summary: match links.len() {
@@ -41,13 +41,13 @@ pub(super) fn finding(seen: &Observations<'_>) -> Option<Finding> {
 }
 
 /// Finds the links that lose packets. Both ends must agree, because only the sender knows when a link is merely full.
-pub(super) fn lossy(seen: &Observations<'_>) -> Option<Finding> {
+pub(super) fn lossy(observed: &Observations<'_>) -> Option<Finding> {
     let lossy_peers = |member: u16| {
-        let names = seen.report(member).map_or(&[][..], |report| &report.lossy_links);
-        names.iter().map(|name| seen.place(name))
+        let names = observed.report(member).map_or(&[][..], |report| &report.lossy_links);
+        names.iter().map(|name| observed.position_of(name))
     };
     let mut links = Vec::new();
-    for one in seen.members() {
+    for one in observed.members() {
         for other in lossy_peers(one) {
             if one < other && lossy_peers(other).any(|peer| peer == one) {
                 links.push([one, other]);
@@ -56,7 +56,7 @@ pub(super) fn lossy(seen: &Observations<'_>) -> Option<Finding> {
     }
 
     let members = Vec::from_iter(links.iter().flatten().copied().collect::<BTreeSet<_>>());
-    let names = seen.names(&members);
+    let names = observed.names(&members);
     Some(Finding {
         problem: Problem::SlowLink,
         summary: match links.len() {

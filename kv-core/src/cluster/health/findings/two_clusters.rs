@@ -14,25 +14,26 @@ use crate::cluster::health::words::listed;
 use crate::cluster::health::{Finding, Problem};
 
 /// Finds the nodes that have another cluster, and says which of the two is older if that is known.
-pub(super) fn finding(seen: &Observations<'_>) -> Option<Finding> {
+pub(super) fn finding(observed: &Observations<'_>) -> Option<Finding> {
     // More than half of the members must say that the other cluster is older. A single member may conclude that because
     // it has no keys, when in fact it only lags behind.
-    let agreeing = seen.reports().filter(|(_, report)| report.older_cluster.is_some()).count();
-    let older = if seen.members().len() < 2 * agreeing {
-        seen.reports().find_map(|(_, report)| report.older_cluster.as_ref())
+    let agreeing = observed.reports().filter(|(_, report)| report.older_cluster.is_some()).count();
+    let older = if observed.members().len() < 2 * agreeing {
+        observed.reports().find_map(|(_, report)| report.older_cluster.as_ref())
     } else {
         None
     };
 
-    let (others, members) =
-        named(seen, |report| report.in_other_clusters.iter().chain(&report.older_cluster))?;
+    let (others, members) = nodes_named_in_reports(observed, |report| {
+        report.in_other_clusters.iter().chain(&report.older_cluster)
+    })?;
     let (members, consequence, advice) = match older {
         Some(older) => (
-            seen.members().collect(),
+            observed.members().collect(),
             format!("The cluster of {older} has the older data, so this one serves no keys."),
             format!(
                 "Keep {older} running. Stop {}, move their data folders away, and start them one by one.",
-                seen.names(&Vec::from_iter(seen.reports().map(|(member, _)| member)))
+                observed.names(&Vec::from_iter(observed.reports().map(|(member, _)| member)))
             ),
         ),
         None => (
@@ -56,8 +57,8 @@ pub(super) fn finding(seen: &Observations<'_>) -> Option<Finding> {
 }
 
 /// Finds the nodes that have another history of this cluster.
-pub(super) fn strays(seen: &Observations<'_>) -> Option<Finding> {
-    let (others, members) = named(seen, |report| report.strays.iter())?;
+pub(super) fn strays(observed: &Observations<'_>) -> Option<Finding> {
+    let (others, members) = nodes_named_in_reports(observed, |report| report.strays.iter())?;
     Some(Finding {
         problem: Problem::TwoClusters,
         summary: format!("The data of {others} has another history than that of this cluster."),
@@ -71,12 +72,13 @@ pub(super) fn strays(seen: &Observations<'_>) -> Option<Finding> {
 
 /// Collects the nodes that `names` finds in any report. Returns them as a text such as "n1 and n2", and the positions
 /// of those that are members. `None` if no report names a node.
-fn named<'a, I: Iterator<Item = &'a String>>(
-    seen: &Observations<'a>,
-    names: impl Fn(&'a MemberReport) -> I,
+fn nodes_named_in_reports<'a, Names: Iterator<Item = &'a String>>(
+    observed: &Observations<'a>,
+    names: impl Fn(&'a MemberReport) -> Names,
 ) -> Option<(String, Vec<u16>)> {
     let all: BTreeSet<String> =
-        seen.reports().flat_map(|(_, report)| names(report)).cloned().collect();
-    let members = seen.members().filter(|member| all.contains(seen.name(*member))).collect();
+        observed.reports().flat_map(|(_, report)| names(report)).cloned().collect();
+    let members =
+        observed.members().filter(|member| all.contains(observed.name(*member))).collect();
     (!all.is_empty()).then(|| (listed(&Vec::from_iter(all)), members))
 }

@@ -10,19 +10,23 @@ use crate::cluster::health::words::{listed, span};
 use crate::cluster::health::{Finding, MemberReport, Problem};
 
 /// Finds the members that let clients on other machines in without a token.
-pub(super) fn open_access(seen: &Observations<'_>) -> Option<Finding> {
+pub(super) fn open_access(observed: &Observations<'_>) -> Option<Finding> {
     let exposure = |(member, report): (u16, &MemberReport)| {
         let open_to = report.vitals.as_ref()?.open_to?;
         Some((member, format!("{} serves {open_to}.", report.name)))
     };
-    let (members, evidence): (Vec<u16>, Vec<String>) = seen.reports().filter_map(exposure).unzip();
+    let (members, evidence): (Vec<u16>, Vec<String>) =
+        observed.reports().filter_map(exposure).unzip();
     if members.is_empty() {
         return None;
     }
 
     Some(Finding {
         problem: Problem::OpenAccess,
-        summary: format!("Clients on other machines need no token at {}.", seen.names(&members)),
+        summary: format!(
+            "Clients on other machines need no token at {}.",
+            observed.names(&members)
+        ),
         consequence: "They can read and change everything.".into(),
         advice: "Create users and run kv auth enable, or restrict access with a firewall.".into(),
         evidence,
@@ -32,11 +36,11 @@ pub(super) fn open_access(seen: &Observations<'_>) -> Option<Finding> {
 }
 
 /// Finds the users whose tokens expire soon. Nodes do not store tokens, so they know only those that are in use.
-pub(super) fn expiring_tokens(seen: &Observations<'_>) -> Option<Finding> {
+pub(super) fn expiring_tokens(observed: &Observations<'_>) -> Option<Finding> {
     // For each user, the fewest seconds that any member has seen left on a token. Negative after the expiry.
     // A report lists only the tokens that expire soon or have expired, so no threshold is needed here.
     let mut users = BTreeMap::<&String, i64>::new();
-    let vitals = seen.reports().filter_map(|(_, report)| report.vitals.as_ref());
+    let vitals = observed.reports().filter_map(|(_, report)| report.vitals.as_ref());
     for (user, &left) in vitals.flat_map(|vitals| &vitals.tokens_left_s) {
         users.entry(user).and_modify(|least| *least = left.min(*least)).or_insert(left);
     }

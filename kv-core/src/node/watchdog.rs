@@ -47,15 +47,15 @@ const PAUSES_PER_TIMEOUT: u64 = 32;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Watchdog {
     phase: Phase,
-    sync: SyncState,
+    sync_state: SyncState,
     /// When the last sync was requested.
     sync_began: Mono,
     /// Whether a timer has fired since the node was opened. The first one shows that opening has ended.
     has_had_timer: bool,
     /// When a sync is due even without a write.
     probe_timer: Timer,
-    /// When the sync that back pressure has delayed is due.
-    pace_timer: Timer,
+    /// When the pause between two syncs ends. Such a pause slows writers down.
+    pause_timer: Timer,
     /// Whether the disk is full.
     is_full: bool,
     /// Since when the store has been behind, if it is.
@@ -67,8 +67,8 @@ pub(super) struct Watchdog {
     /// When a stopping node asks others to release it.
     release_timer: Timer,
     /// The oldest outstanding read of a block.
-    read: Option<PrefetchId>,
-    /// When `read` counts as hung. The timer stops once it is due, so a `read` without a running timer hangs.
+    oldest_read: Option<PrefetchId>,
+    /// When that read counts as hung. The timer stops once it is due, so a read without a running timer hangs.
     read_timer: Timer,
 }
 
@@ -96,8 +96,8 @@ impl Watchdog {
 
     /// Whether a sync or a read hangs.
     pub(super) fn is_stalled(&self) -> bool {
-        let read_hangs = self.read.is_some() && self.read_timer.deadline().is_none();
-        self.sync == SyncState::Stalled || read_hangs
+        let read_hangs = self.oldest_read.is_some() && self.read_timer.deadline().is_none();
+        self.sync_state == SyncState::Stalled || read_hangs
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -123,7 +123,7 @@ impl Watchdog {
         cluster: &Cluster,
         peers: &Peers,
     ) -> impl Iterator<Item = NodeId> {
-        let is_member = cluster.membership().is_some();
+        let is_member = cluster.is_member();
         let me = cluster.hello().node;
         peers
             .reachable()
@@ -137,23 +137,23 @@ impl Watchdog {
     }
 
     /// Requests a sync and starts the timers that notice if it hangs. Does nothing while another sync is outstanding.
-    pub(super) fn sync(
+    pub(super) fn request_sync(
         &mut self,
         now: Mono,
         upto: LogPosition,
         settings: &Settings,
         out: &mut Outbox,
     ) {
-        if self.sync == SyncState::Idle {
-            self.sync = SyncState::Outstanding;
+        if self.sync_state == SyncState::Idle {
+            self.sync_state = SyncState::Outstanding;
             self.sync_began = now;
             self.probe_timer.stop();
             out.sync(upto);
 
-            let stalls = now + settings.span(Setting::ElectionTimeoutMs);
-            let times_out = now + settings.span(Setting::RequestTimeoutMs);
-            self.stall_timer.set(stalls);
-            self.give_up_timer.set(stalls.max(times_out));
+            let stalls_at = now + settings.span(Setting::ElectionTimeoutMs);
+            let times_out_at = now + settings.span(Setting::RequestTimeoutMs);
+            self.stall_timer.set(stalls_at);
+            self.give_up_timer.set(stalls_at.max(times_out_at));
         }
     }
 
@@ -162,7 +162,7 @@ impl Watchdog {
     /// Every write waits for a sync, so a pause between syncs slows down writers without refusing any. The pause grows
     /// with the [pressure](Store::pressure), and is zero without any.
     pub(super) fn schedule_sync(&mut self, now: Mono, store: &Store, settings: &Settings) -> bool {
-        self.pace_timer.stop();
+        self.pause_timer.stop();
         // If the whole log is durable, only a probe can be due.
         if store.end() <= store.durable() {
             return self.probe_timer.take_due(now);
@@ -174,7 +174,7 @@ impl Watchdog {
         let due = self.sync_began + Micros(longest_pause * store.pressure().percent / 100);
         if now < due {
             self.probe_timer.stop();
-            self.pace_timer.set(due);
+            self.pause_timer.set(due);
         }
         due <= now
     }
@@ -192,7 +192,7 @@ impl Watchdog {
         self.probe_timer.set(now + PROBE_INTERVAL);
         self.stall_timer.stop();
         self.give_up_timer.stop();
-        self.change_and_report(out, |watchdog| watchdog.sync = SyncState::Idle);
+        self.change_and_report(out, |watchdog| watchdog.sync_state = SyncState::Idle);
         now - self.sync_began
     }
 
@@ -204,11 +204,11 @@ impl Watchdog {
         settings: &Settings,
         out: &mut Outbox,
     ) {
-        if self.read != read {
-            let stalls = now + settings.span(Setting::ElectionTimeoutMs);
-            let timer = if read.is_some() { Timer::at(stalls) } else { Timer::default() };
+        if self.oldest_read != read {
+            let stalls_at = now + settings.span(Setting::ElectionTimeoutMs);
+            let timer = if read.is_some() { Timer::at(stalls_at) } else { Timer::default() };
             self.change_and_report(out, |watchdog| {
-                watchdog.read = read;
+                watchdog.oldest_read = read;
                 watchdog.read_timer = timer;
             });
         }
@@ -246,7 +246,7 @@ impl Watchdog {
             &self.release_timer,
             &self.probe_timer,
             &self.read_timer,
-            &self.pace_timer,
+            &self.pause_timer,
         ])
     }
 
@@ -254,11 +254,11 @@ impl Watchdog {
     pub(super) fn on_timer(&mut self, now: Mono, out: &mut Outbox) {
         if !self.has_had_timer {
             self.has_had_timer = true;
-            self.excuse_opening(now);
+            self.extend_deadlines_after_opening(now);
         }
 
         if self.stall_timer.take_due(now) {
-            self.change_and_report(out, |watchdog| watchdog.sync = SyncState::Stalled);
+            self.change_and_report(out, |watchdog| watchdog.sync_state = SyncState::Stalled);
         }
         // A timer that is due stops, and the read then counts as hung.
         self.change_and_report(out, |watchdog| {
@@ -287,7 +287,7 @@ impl Watchdog {
 
     /// Extends the deadlines of the first sync by the time that opening the node has taken. Those deadlines count from
     /// when opening began, but the disk gets the sync only when opening has ended.
-    fn excuse_opening(&mut self, now: Mono) {
+    fn extend_deadlines_after_opening(&mut self, now: Mono) {
         for timer in [&mut self.stall_timer, &mut self.give_up_timer] {
             if let Some(deadline) = timer.deadline() {
                 timer.set(deadline + (now - self.sync_began));
@@ -331,7 +331,7 @@ mod tests {
     fn a_disk_counts_as_hung_until_its_sync_ends() {
         let out = &mut Outbox::new(NodeId(1), Incarnation(1), Now::default());
         let mut watchdog = Watchdog::default();
-        watchdog.sync(Mono(0), LogPosition::START, &Settings::default(), out);
+        watchdog.request_sync(Mono(0), LogPosition::START, &Settings::default(), out);
         watchdog.on_timer(Mono(0), out);
         let late = watchdog.next_deadline().unwrap();
         watchdog.on_timer(late, out);
@@ -373,7 +373,7 @@ mod tests {
         let mut watchdog = Watchdog::default();
         let settings = Settings::default();
         let out = &mut Outbox::new(NodeId(1), Incarnation(1), Now::default());
-        watchdog.sync(Mono(0), LogPosition::START, &settings, out);
+        watchdog.request_sync(Mono(0), LogPosition::START, &settings, out);
         let opened = Mono(0) + Micros::from_millis(60_000);
         watchdog.on_timer(opened, out);
         assert!(!watchdog.is_stalled());
