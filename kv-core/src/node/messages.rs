@@ -79,8 +79,7 @@ impl Node {
                 self.with_strong(now, disk, |strong, env| {
                     strong.filter_raft_messages(env, sender, &mut messages)
                 });
-                // Each group checks the senders itself, because a new member and the others may not know each other
-                // yet.
+                // Each group checks the senders itself: a new member and the others may not know each other yet.
                 let misdirected_count = self.groups.step(now.mono, sender, messages);
                 for _ in 0..misdirected_count {
                     self.out.event(misdirected(sender));

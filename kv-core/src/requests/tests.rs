@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::*;
 use crate::model::auth::Caller;
-use crate::model::id::{Epoch, Incarnation, LogPosition};
+use crate::model::id::{Epoch, Incarnation};
 use crate::model::request::admin::{AdminRequest, Certainty};
 use crate::model::request::{Reply, ReplyLimit};
 use crate::model::time::{Micros, Wall};
