@@ -67,7 +67,7 @@
 //! Until somebody uses the keyspace, it has no shards, no timers and no messages.
 //!
 //! The node calls [`Causal`] with each input for this keyspace, and `Causal` passes it on: the [`Router`] has the
-//! requests that wait, the [`Replica`] has the data, and [`Changes`] has the proposals.
+//! requests that wait, the [`Replica`] has the data, and the [`Proposer`] has the changes of the shards.
 //!
 //! After Ladin et al., "Providing High Availability Using Lazy Replication" (1992), and Lloyd et al., "Don't
 //! Settle for Eventual" (2011).
@@ -113,7 +113,7 @@ use crate::storage::pinned_snapshots::Pins;
 use crate::storage::{Store, Waits};
 use partition_transfer::{Page, PageId};
 use replica::Replica;
-use reshard_proposals::Changes;
+use reshard_proposals::Proposer;
 use wait_or_forward::{NewOperation, Router};
 
 /// The maximum number of requests that wait on a node.
@@ -121,6 +121,9 @@ pub const OPERATIONS_MAX: usize = 10_000;
 
 /// How many of the `OPERATIONS_MAX` requests are reserved for changes of the sharding.
 const CHANGES_MAX: usize = 100;
+
+/// The generation of a keyspace that has no shards yet.
+const BEFORE_FIRST_USE: Generation = Generation(0);
 
 /// The size after which a list of writes continues in another message, in bytes.
 const MESSAGE_BYTES: Limit = Limit { usual: 512 << 10, lowest: 2 << 10 };
@@ -161,7 +164,7 @@ pub struct Env<'a> {
 pub struct Causal {
     replica: Replica,
     router: Router,
-    changes: Changes,
+    proposer: Proposer,
 }
 
 /// Requests, messages and timers.
@@ -185,7 +188,9 @@ impl Causal {
 
         // Requests that change the shards go to the metadata group. All others go to a replica.
         let change = match request {
-            CausalRequest::Reshard(count) => reshard_proposals::reshard(env, count as usize),
+            CausalRequest::Reshard(count) => {
+                reshard_proposals::change_for_shard_count(env, count as usize)
+            }
             CausalRequest::Change(change) => Ok(change),
             request => {
                 let operation =
@@ -194,7 +199,7 @@ impl Causal {
             }
         };
 
-        match change.and_then(|change| self.changes.request(env, id, change, timeout)) {
+        match change.and_then(|change| self.proposer.request(env, id, change, timeout)) {
             // The tick repeats the proposal until the layout contains it.
             Ok(()) => self.replica.timers.tick_soon(env.now.mono),
             Err(error) => env.out.reply(id, LogPosition::START, Err(error)),
@@ -206,7 +211,7 @@ impl Causal {
     fn start(&mut self, env: &mut Env<'_>, operation: NewOperation) {
         let needs_first_shards = self.router.start(env, &mut self.replica, operation);
         if needs_first_shards {
-            self.changes.start_keyspace();
+            self.proposer.start_keyspace();
         }
     }
 
@@ -221,8 +226,11 @@ impl Causal {
     ) {
         let Self { replica, router, .. } = self;
         let claims = replica.claims();
-        // A node is *ready* if it takes part in a generation, as a replica or as a source of copies.
-        let is_current = |generation| claims.is_ready() && generation == claims.state().generation;
+        let is_current =
+            |generation| claims.takes_part() && generation == claims.state().generation;
+        let is_unused_for_both = |generation| {
+            generation == BEFORE_FIRST_USE && env.layout.causal.generation == BEFORE_FIRST_USE
+        };
 
         match message {
             CausalMessage::Forward { correlation, request, timeout, reply_limit } => {
@@ -233,8 +241,8 @@ impl Causal {
             CausalMessage::Answer { correlation, result } => {
                 router.on_answer(env, from, correlation, result)
             }
-            // Another replica sends new writes. A node has an actor only while it is a replica of a shard.
-            CausalMessage::Updates(updates) if claims.actor().is_some() => {
+            // Another replica sends new writes.
+            CausalMessage::Updates(updates) if claims.is_replica() => {
                 replica.on_updates(env, updates, waits);
                 router.resume(env, replica);
                 // A held write lacks what it depends on. The next tick asks the other replicas for that.
@@ -267,12 +275,9 @@ impl Causal {
             CausalMessage::Stable(generation, writes) if is_current(generation) => {
                 replica.on_stable(&writes);
             }
-            // A complete scan asks which writes this node has. In generation 0, the keyspace has no shards yet. The
-            // node then answers too, unless it knows of a later generation.
+            // A complete scan asks which writes this node has.
             CausalMessage::AskLatest { correlation, generation }
-                if is_current(generation)
-                    || (generation == Generation(0)
-                        && env.layout.causal.generation == Generation(0)) =>
+                if is_current(generation) || is_unused_for_both(generation) =>
             {
                 let seen = Box::new(claims.state().seen.clone());
                 send(env.out, from, claims.state_at(), CausalMessage::Latest { correlation, seen });
@@ -307,7 +312,7 @@ impl Causal {
         let Some(me) = claims.actor() else { return false };
 
         // The counter of this node's next write: by its own records, and by the writes that the sender has seen.
-        let next_here = || claims.state().next(me).counter;
+        let next_here = || claims.state().next_dot(me).counter;
         let next_there = || seen.at(me.span.start).next(me).counter;
         *generation == me.generation && next_here() < next_there()
     }
@@ -315,7 +320,7 @@ impl Causal {
     /// Continues under a new layout. It may have other shards, or only say how far the replicas have got with copying.
     pub fn on_layout(&mut self, env: &mut Env<'_>) {
         self.replica.follow_layout(env);
-        self.changes.answer(env);
+        self.proposer.answer_finished(env);
         self.router.resume(env, &mut self.replica);
         if !env.layout.causal.shards.is_empty() {
             self.replica.timers.tick_soon(env.now.mono);
@@ -325,28 +330,35 @@ impl Causal {
     /// When [`Self::on_timer`] is due.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
-        self.replica.timers.next()
+        self.replica.timers.next_deadline()
     }
 
     /// Broadcasts the writes that have collected during this turn of the shell. If the tick is due, also repeats what
     /// has not succeeded yet.
     pub fn on_timer(&mut self, env: &mut Env<'_>) {
         let now = env.now.mono;
-        let sharding = &env.layout.causal;
 
-        if self.replica.timers.take_turn(now) {
+        let has_turn_ended = self.replica.timers.take_due_turn_end(now);
+        if has_turn_ended {
             self.replica.end_turn(env);
         }
 
-        if !self.replica.timers.take_tick(now) {
-            return;
+        let is_tick_due = self.replica.timers.take_due_tick(now);
+        if is_tick_due {
+            self.tick(env);
         }
+    }
+
+    /// Repeats what has not succeeded yet, ends the waits that took too long, and plans the next tick.
+    fn tick(&mut self, env: &mut Env<'_>) {
+        let now = env.now.mono;
+        let sharding = &env.layout.causal;
 
         self.replica.tick(env);
         self.router.expire(env, &mut self.replica);
         self.router.resume(env, &mut self.replica);
-        self.changes.answer(env);
-        self.changes.repeat_proposals(env, self.replica.claims(), self.router.needs_shards());
+        self.proposer.answer_finished(env);
+        self.proposer.repeat_proposals(env, self.replica.claims(), self.router.needs_shards());
 
         // Tick often while anything waits, rarely while the keyspace is idle, and not at all while it is unused.
         if self.operations() > 0 || self.held() > 0 || !sharding.is_settled() {
@@ -372,27 +384,27 @@ impl Causal {
 
     /// Handles damage that a check in the background has found in a table.
     pub fn on_damaged_file(&mut self, env: &mut Env<'_>, file: FileId) {
-        let (start, end) = stored::range();
-        if self.replica.claims().is_ready() && env.store.uses_file(file, &start, &end) {
+        let (start, end) = stored::whole_range();
+        if self.replica.claims().takes_part() && env.store.uses_file(file, &start, &end) {
             self.replica.on_damage(env);
         }
     }
 
     /// Takes the changes that the node should propose to the metadata group. They are repeated if they fail.
     pub fn take_proposals(&mut self) -> Vec<ShardingChange> {
-        self.changes.take_proposals()
+        self.proposer.take_proposals()
     }
 
     /// Forgets a client that no longer waits.
     pub fn cancel(&mut self, id: RequestId) {
         self.router.cancel(id);
-        self.changes.cancel(id);
+        self.proposer.cancel(id);
     }
 
     /// Ends all requests, because this node is no longer a member.
     pub fn leave(&mut self, out: &mut Outbox) {
         self.router.give_up_all(out);
-        self.changes.give_up_all(out);
+        self.proposer.give_up_all(out);
         self.replica.leave();
     }
 }
@@ -402,7 +414,7 @@ impl Causal {
     /// The number of requests that wait.
     #[must_use]
     pub fn operations(&self) -> usize {
-        self.router.len() + self.changes.len()
+        self.router.len() + self.proposer.len()
     }
 
     /// Whether a request that this node has forwarded waits for the answer of a member.
@@ -426,7 +438,7 @@ impl Causal {
     /// The number of writes that another replica has reported and this one lacks.
     #[must_use]
     pub fn lag(&self) -> u64 {
-        self.replica.lag().writes(self.replica.claims())
+        self.replica.lag().lacked_writes(self.replica.claims())
     }
 
     /// Whether this replica does not keep up with another one that is up.

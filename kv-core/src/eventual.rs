@@ -201,10 +201,7 @@ impl Eventual {
         match request {
             EventualRequest::Scan(request) => scans.start(env, replica, id, request, reply_limit),
             request => {
-                // Only a request that another node has forwarded brings a shortened timeout.
-                let time_left = None;
-                let origin = Origin::Client(id);
-                coordinator.with(env, replica).start(origin, request, time_left, reply_limit)
+                coordinator.with(env, replica).start(Origin::Client(id), request, reply_limit)
             }
         }
     }
@@ -274,7 +271,7 @@ impl Eventual {
         let Self { replica, coordinator, scans, repairs, handoff, .. } = self;
         coordinator.with(env, replica).on_timer();
         scans.on_timer(env, replica);
-        replica.feed.answer_watches(env);
+        replica.feed.answer_due_requests(env);
         if let Some(handoff) = handoff {
             handoff.on_timer(env, replica);
         }
@@ -302,7 +299,7 @@ impl Eventual {
     /// The number of client requests that wait for an answer.
     #[must_use]
     pub fn open_requests(&self) -> u64 {
-        (self.coordinator.clients() + self.scans.len()) as u64
+        (self.coordinator.waiting_clients() + self.scans.len()) as u64
     }
 
     /// The number of operations in progress, including those that are answered and may still repair
@@ -334,7 +331,7 @@ impl Eventual {
     /// The number of live keys in a partition.
     #[must_use]
     pub fn live_keys(&self, partition: PartitionId) -> u64 {
-        self.replica.trees().get(partition).map_or(0, Tree::live)
+        self.replica.trees().get(partition).map_or(0, Tree::live_keys)
     }
 
     /// How many writes wait for each owner that has missed some.
@@ -366,9 +363,10 @@ impl Eventual {
     ) -> bool {
         // The object may be gone, if its tombstone was removed. Then only the partition's clock still covers the dot.
         let clock = store.peek(&clock_key(partition), disk).ok().flatten();
-        let seen = clock.and_then(|bytes| crate::format::decode::<Clock>(&bytes).ok());
+        let clock = clock.and_then(|bytes| crate::format::decode::<Clock>(&bytes).ok());
         let object = Self::peek(store, disk, partition, key);
-        seen.is_some_and(|seen| seen.covers(dot)) || object.is_some_and(|object| object.knows(dot))
+        clock.is_some_and(|clock| clock.covers(dot))
+            || object.is_some_and(|object| object.knows(dot))
     }
 
     pub(crate) fn check_invariants(&self) {

@@ -43,7 +43,7 @@ const REPAIR_PAUSE_MAX: Micros = Micros::from_millis(4_000);
 ///
 /// The rest is for the writes that arrive before the senders learn that they must pause. With 1/4, the backlogs still
 /// overflow in the benchmark `causal --slow-reads`, and replicas must copy their partitions.
-const FILLING_DIVISOR: u64 = 8;
+const HELD_MEMORY_DIVISOR: u64 = 8;
 
 /// The writes that a replica keeps in memory. It says which ones to store, but never uses the store itself.
 #[derive(Clone, Debug, Default)]
@@ -55,7 +55,7 @@ pub(super) struct Broadcast {
     unsent: Vec<Arc<Update>>,
 
     /// The replica that was last asked what this one has missed.
-    asked: NodeId,
+    last_asked: NodeId,
 }
 
 /// Writes that can be applied in this order, and the state after them.
@@ -72,15 +72,15 @@ struct Backlog {
 
     /// The counters of the latest consecutive writes that were stored early. They have left `updates`, so only this
     /// range tells `deliverable` that it can step over them.
-    early: Option<RangeInclusive<u64>>,
+    stored_early: Option<RangeInclusive<u64>>,
 
     /// The last large repair of each other replica.
-    repairs: BTreeMap<NodeId, Repair>,
+    repairs: BTreeMap<NodeId, RepairProgress>,
 }
 
 /// What another replica has last reported that it lacks of one actor, and what it was sent then.
 #[derive(Clone, Copy, Debug)]
-struct Repair {
+struct RepairProgress {
     /// The counter of the first write that the replica lacked.
     first_lacked: u64,
 
@@ -88,10 +88,10 @@ struct Repair {
     sent_until: u64,
 
     /// Since when the replica has lacked the write `first_lacked`.
-    since: Mono,
+    lacked_since: Mono,
 
     /// When the same writes may be sent again.
-    due: Mono,
+    repeat_at: Mono,
 }
 
 impl Backlog {
@@ -102,36 +102,41 @@ impl Backlog {
         // A replica's first report gets an entry that counts as stuck and due, so a link with room is used at once.
         let now = env.now.mono;
         let first_lacked = counters.start;
-        let first_repair = Repair { first_lacked, sent_until: first_lacked, since: now, due: now };
+        let first_repair = RepairProgress {
+            first_lacked,
+            sent_until: first_lacked,
+            lacked_since: now,
+            repeat_at: now,
+        };
         let repair = self.repairs.entry(peer).or_insert(first_repair);
 
         // A replica is stuck if it lacks the same write as in its last report. The message may be lost, or only slow.
         let is_stuck = repair.first_lacked == first_lacked;
         repair.first_lacked = first_lacked;
-        if is_stuck && now < repair.due {
+        if is_stuck && now < repair.repeat_at {
             return false;
         }
 
         // Before the next repetition, wait twice as long as the replica has waited for its last missing write.
-        let waited = now - repair.since;
-        repair.due = now + Micros(2 * waited.0).clamp(IDLE_TICK, REPAIR_PAUSE_MAX);
+        let waited = now - repair.lacked_since;
+        repair.repeat_at = now + Micros(2 * waited.0).clamp(IDLE_TICK, REPAIR_PAUSE_MAX);
         if !is_stuck {
-            repair.since = now;
+            repair.lacked_since = now;
         }
 
-        let is_due = if env.peers.link_has_room(peer, Size::Large) {
+        let may_send = if env.peers.link_has_room(peer, Size::Large) {
             // A replica that has advanced, but not to the end of the last repair, is probably still receiving writes.
             let has_all_that_was_sent = repair.sent_until == first_lacked;
             is_stuck || has_all_that_was_sent
         } else {
             // On a full link, a write may be on its way for much of the request timeout. Only after that is it lost.
-            env.settings.span(Setting::RequestTimeoutMs) < now - repair.since
+            env.settings.span(Setting::RequestTimeoutMs) < now - repair.lacked_since
         };
 
-        if is_due {
+        if may_send {
             repair.sent_until = counters.end;
         }
-        is_due
+        may_send
     }
 
     /// Estimates the size of the writes from this counter on, without visiting them.
@@ -145,13 +150,13 @@ impl Backlog {
 
     /// Records that a write was stored early. It extends the latest such range, or begins a new one.
     fn note_early(&mut self, counter: u64) {
-        let counters = match &self.early {
+        let counters = match &self.stored_early {
             Some(early) if counter <= early.end().saturating_add(1) => {
                 *early.start()..=counter.max(*early.end())
             }
             _ => counter..=counter,
         };
-        self.early = Some(counters);
+        self.stored_early = Some(counters);
     }
 }
 
@@ -165,25 +170,25 @@ impl Broadcast {
     /// The writes that have arrived before what they depend on.
     pub(super) fn held(&self, state: &State) -> impl Iterator<Item = &Arc<Update>> {
         self.backlogs.iter().flat_map(|(actor, backlog)| {
-            backlog.updates.range(state.next(*actor).counter..).map(|(_, update)| update)
+            backlog.updates.range(state.next_dot(*actor).counter..).map(|(_, update)| update)
         })
     }
 
     /// Whether the held writes take so much of `bytes_max`, the memory of all backlogs, that their senders must pause.
-    pub(super) fn is_filling(&self, state: &State, bytes_max: usize) -> bool {
+    pub(super) fn holds_too_much(&self, state: &State, bytes_max: usize) -> bool {
         let held = self
             .backlogs
             .iter()
-            .map(|(actor, backlog)| backlog.bytes_from(state.next(*actor).counter));
+            .map(|(actor, backlog)| backlog.bytes_from(state.next_dot(*actor).counter));
 
         // Each backlog may keep only an equal share of the memory. With many actors, pause at two thirds of one share.
-        let divisor = FILLING_DIVISOR.max(self.backlogs.len() as u64 * 3 / 2);
+        let divisor = HELD_MEMORY_DIVISOR.max(self.backlogs.len() as u64 * 3 / 2);
         bytes_max as u64 / divisor < held.sum()
     }
 
     /// Queues a write of this replica. It is broadcast with all others of the shell's current turn.
     pub(super) fn send_after_turn(&mut self, update: Arc<Update>) {
-        self.remember(Arc::clone(&update));
+        self.add_to_backlog(Arc::clone(&update));
         self.unsent.push(update);
     }
 
@@ -192,9 +197,8 @@ impl Broadcast {
         let unsent = core::mem::take(&mut self.unsent);
         let mut unsent = unsent.iter();
         while unsent.len() > 0 {
-            let message = CausalMessage::Updates(next_message(env, &mut unsent));
-            // All partitions of a shard have the same replicas, so the first one stands for the shard.
-            let peers = claims.peers(env, claims.span().start);
+            let message = CausalMessage::Updates(take_updates_for_message(env, &mut unsent));
+            let peers = claims.shard_peers(env);
             let skipped = claims.skipped_replica(env);
             for peer in peers.into_iter().filter(|peer| Some(*peer) != skipped) {
                 send(env.out, peer, claims.state_at(), message.clone());
@@ -207,9 +211,9 @@ impl Broadcast {
         for update in updates {
             // Writes of other generations are ignored here, because they arrive with a copy.
             let actor = update.version.dot.actor;
-            let is_peer = share_shard(actor, me) && actor != me;
+            let is_peer = are_in_same_shard_and_generation(actor, me) && actor != me;
             if is_peer && me.span.contains(partition_of(&update.key)) {
-                self.remember(update);
+                self.add_to_backlog(update);
             }
         }
     }
@@ -236,15 +240,15 @@ impl Broadcast {
             for (actor, backlog) in &self.backlogs {
                 // Writes that were stored early count as applied once all earlier ones are. If 5 to 7 were stored
                 // early, applying 4 advances the state to 7.
-                if let Some(early) = &backlog.early
-                    && *early.start() <= state.next(*actor).counter
+                if let Some(early) = &backlog.stored_early
+                    && *early.start() <= state.next_dot(*actor).counter
                 {
                     state.seen.add(CausalDot { actor: *actor, counter: *early.end() });
                 }
 
                 while updates.len() < count_max
                     && bytes < bytes_max
-                    && let Some(update) = backlog.updates.get(&state.next(*actor).counter)
+                    && let Some(update) = backlog.updates.get(&state.next_dot(*actor).counter)
                     && upto.is_none_or(|upto| upto.covers(&update.key, update.version.dot))
                     && is_deliverable(update, &state.seen)
                 {
@@ -262,10 +266,10 @@ impl Broadcast {
     /// Asks the next replica in turn for what this one lacks.
     pub(super) fn ask_for_missing(&mut self, env: &mut Env<'_>, claims: &Claims) {
         let Some(actor) = claims.actor() else { return };
-        let peers = claims.peers(env, actor.span.start);
-        let next = peers.iter().find(|peer| **peer > self.asked).or_else(|| peers.first());
+        let peers = claims.shard_peers(env);
+        let next = peers.iter().find(|peer| **peer > self.last_asked).or_else(|| peers.first());
         if let Some(&peer) = next {
-            self.asked = peer;
+            self.last_asked = peer;
             let have = CausalMessage::Have(actor.generation, Box::new(claims.state().seen.clone()));
             send(env.out, peer, claims.state_at(), have);
         }
@@ -282,7 +286,7 @@ impl Broadcast {
     ) {
         let span = claims.span();
         // `last` is the latest write that this replica has of each actor.
-        for last in claims.state().seen.at(span.start).latest() {
+        for last in claims.shard_writes().latest() {
             let first_lacked = theirs.at(span.start).next(last.actor).counter;
             let Some(backlog) = self.backlogs.get_mut(&last.actor) else { continue };
             if !backlog.updates.contains_key(&first_lacked) {
@@ -291,7 +295,7 @@ impl Broadcast {
             }
 
             let mut lacked = backlog.updates.range(first_lacked..).map(|(_, update)| update);
-            let updates = next_message(env, &mut lacked);
+            let updates = take_updates_for_message(env, &mut lacked);
             let counters = first_lacked..first_lacked.saturating_add(updates.len() as u64);
             let bytes: u64 = updates.iter().map(|update| update.bytes()).sum();
 
@@ -299,7 +303,8 @@ impl Broadcast {
             let message_bytes = env.settings.limit(MESSAGE_BYTES) as u64;
             let is_small = bytes * SMALL_REPAIRS_PER_MESSAGE <= message_bytes;
             let is_cheap = is_small && env.peers.keeps_up(from, Size::Large);
-            if is_cheap || backlog.admit_large_repair(env, from, counters) {
+            let may_send = is_cheap || backlog.admit_large_repair(env, from, counters);
+            if may_send {
                 send(env.out, from, claims.state_at(), CausalMessage::Updates(updates));
             }
 
@@ -314,8 +319,7 @@ impl Broadcast {
         }
     }
 
-    /// Adds a write to the backlog of its actor.
-    fn remember(&mut self, update: Arc<Update>) {
+    fn add_to_backlog(&mut self, update: Arc<Update>) {
         let dot = update.version.dot;
         let backlog = self.backlogs.entry(dot.actor).or_default();
         backlog.bytes += update.bytes();
@@ -361,14 +365,14 @@ impl Broadcast {
     /// stored.
     pub(super) fn forget_early(&mut self) {
         for backlog in self.backlogs.values_mut() {
-            backlog.early = None;
+            backlog.stored_early = None;
         }
     }
 
     pub(super) fn check_invariants(&self, me: Option<Actor>) {
         for (&actor, Backlog { updates, bytes, .. }) in &self.backlogs {
             invariant!(
-                me.is_some_and(|me| share_shard(me, actor)),
+                me.is_some_and(|me| are_in_same_shard_and_generation(me, actor)),
                 "a replica keeps only writes of its shard and generation in memory"
             );
             invariant!(
@@ -387,11 +391,10 @@ impl Broadcast {
 
 /// Whether a write that leaves its backlog must be stored, because it has not been applied.
 fn must_store_early(dot: CausalDot, state: &State) -> bool {
-    state.next(dot.actor).counter <= dot.counter
+    state.next_dot(dot.actor).counter <= dot.counter
 }
 
-/// Whether two actors write in the same shard and generation.
-fn share_shard(one: Actor, other: Actor) -> bool {
+fn are_in_same_shard_and_generation(one: Actor, other: Actor) -> bool {
     one.generation == other.generation && one.span == other.span
 }
 
@@ -405,7 +408,7 @@ fn is_deliverable(Update { key, version }: &Update, seen: &Seen) -> bool {
 }
 
 /// Takes as many writes as belong in one message.
-fn next_message(
+fn take_updates_for_message(
     env: &Env<'_>,
     updates: &mut dyn Iterator<Item = &Arc<Update>>,
 ) -> Vec<Arc<Update>> {

@@ -18,7 +18,7 @@ use crate::model::memory;
 use crate::storage::Waits;
 
 /// The maximum number of held writes in one step. The disk reads their keys together.
-pub(super) const STEP_WRITES: Limit = Limit { usual: 256, lowest: 4 };
+pub(super) const WRITES_PER_STEP: Limit = Limit { usual: 256, lowest: 4 };
 
 /// The step that waits for the disk, if any.
 #[derive(Clone, Debug, Default)]
@@ -28,7 +28,7 @@ pub(super) struct Delivery {
 
     /// Where the waiting step ends: the writes that the node has seen once it is stored. Writes that arrive later do
     /// not join the step, or there might always be another key to fetch.
-    upto: Option<Seen>,
+    step_end: Option<Seen>,
 
     is_disk_behind: bool,
 }
@@ -43,17 +43,17 @@ impl Delivery {
         state: &State,
     ) -> Option<Deliverable> {
         // Take out the step that has waited, if any. It is put back below if it must wait again.
-        let Self { mut waits, upto, .. } = core::mem::take(self);
-        let count_max = env.settings.limit(STEP_WRITES);
+        let Self { mut waits, step_end, .. } = core::mem::take(self);
+        let count_max = env.settings.limit(WRITES_PER_STEP);
         let bytes_max = env.store.memtable_bytes();
 
         let step =
-            broadcast.deliverable(state, upto.as_ref(), waits.step_size(count_max), bytes_max);
+            broadcast.deliverable(state, step_end.as_ref(), waits.step_size(count_max), bytes_max);
         let is_empty = step.state == *state;
         if is_empty {
             // A copy from another replica may already have brought the writes of the step that waited. Try once more,
-            // for later writes. `take` has cleared `self.upto`, so this recurses only once.
-            return if upto.is_some() { self.next_step(env, broadcast, state) } else { None };
+            // for later writes. `take` has cleared `self.step_end`, so this recurses only once.
+            return if step_end.is_some() { self.next_step(env, broadcast, state) } else { None };
         }
 
         let keys = step.updates.iter().map(|update| stored::version_key(&update.key));
@@ -64,9 +64,13 @@ impl Delivery {
         // The disk is behind if held writes fill the memory, and more than a quarter of a step's writes are
         // deliverable. It is not to blame if the writes are few but large, or still wait for their causes.
         let many = count_max / 4 + 1;
-        let is_disk_behind = broadcast.is_filling(state, env.settings.share(memory::BACKLOGS))
-            && broadcast.deliverable(state, None, many, u64::MAX).updates.len() == many;
-        *self = Self { waits, upto: Some(step.state.seen), is_disk_behind };
+        let are_many_deliverable = || {
+            let (no_end, any_size) = (None, u64::MAX);
+            broadcast.deliverable(state, no_end, many, any_size).updates.len() == many
+        };
+        let is_disk_behind = broadcast.holds_too_much(state, env.settings.share(memory::BACKLOGS))
+            && are_many_deliverable();
+        *self = Self { waits, step_end: Some(step.state.seen), is_disk_behind };
         None
     }
 

@@ -44,25 +44,25 @@ impl Lag {
     }
 
     /// The number of writes that this replica lacks, compared with the report that is furthest ahead.
-    pub(super) fn writes(&self, claims: &Claims) -> u64 {
+    pub(super) fn lacked_writes(&self, claims: &Claims) -> u64 {
         // The first partition stands for the whole shard.
         let partition = claims.span().start;
-        let mine = claims.state().seen.at(partition);
+        let own_writes = claims.shard_writes();
 
         // An *actor* is a replica that numbers its writes, and a *dot* names one write by its actor and counter. If a
         // report's last dot of an actor is 9, and this replica has that actor's writes up to 6, it lacks 7, 8 and 9.
         let lacked_up_to = |last: CausalDot| {
-            let first_lacked = mine.next(last.actor).counter;
+            let first_lacked = own_writes.next(last.actor).counter;
             last.counter.saturating_sub(first_lacked) + 1
         };
-        let lacking = |report: &Report| {
+        let lacked_of_report = |report: &Report| {
             let last_of_each_actor = report.latest.at(partition).latest();
             last_of_each_actor
-                .filter(|last| !mine.covers(*last))
+                .filter(|last| !own_writes.covers(*last))
                 .map(lacked_up_to)
                 .fold(0, u64::saturating_add)
         };
-        self.reports.values().map(lacking).max().unwrap_or_default()
+        self.reports.values().map(lacked_of_report).max().unwrap_or_default()
     }
 
     /// Whether this replica does not keep up with another one that is up.
@@ -93,7 +93,8 @@ impl Lag {
             None => self.was_restarted && self.reports.is_empty(),
         };
 
-        claims.has_copied() && sharding.replicas(claims.span().start).filter(serves).any(is_ahead)
+        claims.has_earlier_generations()
+            && sharding.replicas(claims.span().start).filter(serves).any(is_ahead)
     }
 
     /// Records the report of another replica. Reports are ignored while this one is still copying its partitions.
@@ -104,7 +105,7 @@ impl Lag {
         from: NodeId,
         theirs: &Seen,
     ) {
-        if !claims.has_copied() {
+        if !claims.has_earlier_generations() {
             return;
         }
 

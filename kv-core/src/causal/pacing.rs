@@ -11,7 +11,7 @@ use crate::model::time::{Micros, Mono};
 const NARROW_AFTER: Micros = Micros::from_millis(100);
 
 /// A link stops being narrow once it has not been full for this long.
-const NARROW_FOR: Micros = Micros::from_millis(1_000);
+const STAYS_NARROW_FOR: Micros = Micros::from_millis(1_000);
 
 /// While a link is narrow, large writes wait if this many bytes of the log are not yet durable.
 const UNSYNCED_BYTES_MAX: u64 = 64 << 10;
@@ -37,7 +37,7 @@ impl Pacing {
         if is_link_full {
             let since = *self.full_since.get_or_insert(now);
             if is_narrow || NARROW_AFTER <= now - since {
-                self.narrow_until = now + NARROW_FOR;
+                self.narrow_until = now + STAYS_NARROW_FOR;
             }
             return true;
         }

@@ -45,10 +45,10 @@ const EXTRA_TICKS_PER_DUPLICATE: u64 = 2;
 const EXTRA_TICKS_MAX: u64 = 100;
 
 /// The assumed speed of a link, in bytes per microsecond, which equals MB/s.
-const USUAL_LINK_SPEED: u64 = 4;
+const USUAL_LINK_BYTES_PER_MICRO: u64 = 4;
 
 /// The assumed speed of a link that is known to be full, in the same unit.
-const FULL_LINK_SPEED: u64 = 1;
+const FULL_LINK_BYTES_PER_MICRO: u64 = 1;
 
 /// Some writes in the order of their keys, and where the next page begins.
 pub(super) struct Page {
@@ -65,11 +65,11 @@ pub(super) struct PageId {
 
 /// The running copies of a replica, by source: which page each waits for, and when to ask for it again.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Copies(BTreeMap<NodeId, Copying>);
+pub(super) struct Copies(BTreeMap<NodeId, RunningCopy>);
 
 /// A copy from one member.
 #[derive(Clone, Debug, Default)]
-struct Copying {
+struct RunningCopy {
     /// The id under which the current page is asked for.
     correlation: CorrelationId,
 
@@ -77,7 +77,7 @@ struct Copying {
     start: Cursor,
 
     /// The writes that the source had seen when it sent the first page. `None` until that page has been stored.
-    theirs: Option<Seen>,
+    seen_at_first_page: Option<Seen>,
 
     /// The partitions that this node served when the copy began. Of all others, the source sends every write.
     served: Span,
@@ -89,7 +89,7 @@ struct Copying {
     extra_ticks: u64,
 
     /// When to ask for the current page again.
-    due: Mono,
+    ask_again_at: Mono,
 }
 
 impl Copies {
@@ -110,7 +110,7 @@ impl Copies {
 
     /// Whether this replica is far behind a member: a copy from it has got its first page, and needs more.
     pub(super) fn is_far_behind(&self, source: NodeId) -> bool {
-        self.0.get(&source).is_some_and(|copying| copying.theirs.is_some())
+        self.0.get(&source).is_some_and(|copy| copy.seen_at_first_page.is_some())
     }
 
     /// Begins a copy from `source` with the page at `start`. The next `ask_for_pages` sends the request.
@@ -121,33 +121,33 @@ impl Copies {
         start: Cursor,
         served: Span,
     ) {
-        self.0.insert(source, Copying { correlation, start, served, ..Copying::default() });
+        self.0.insert(source, RunningCopy { correlation, start, served, ..RunningCopy::default() });
     }
 
-    /// Moves a copy on to the page at `start`. `theirs` is what the source had at the first page.
+    /// Moves a copy on to the page at `start`.
     pub(super) fn next_page(
         &mut self,
         source: NodeId,
         correlation: CorrelationId,
         start: Cursor,
-        theirs: Seen,
+        seen_at_first_page: Seen,
     ) {
-        if let Some(copying) = self.0.get_mut(&source) {
-            *copying = Copying {
+        if let Some(copy) = self.0.get_mut(&source) {
+            *copy = RunningCopy {
                 correlation,
                 start,
-                theirs: Some(theirs),
+                seen_at_first_page: Some(seen_at_first_page),
                 attempts: 0,
                 // The new page is due at once.
-                due: Mono::default(),
-                ..*copying
+                ask_again_at: Mono::default(),
+                ..*copy
             };
         }
     }
 
     /// Where the current page of a copy begins, and the partitions that this node served when the copy began.
     pub(super) fn page_of(&self, source: NodeId) -> Option<(&Cursor, Span)> {
-        self.0.get(&source).map(|copying| (&copying.start, copying.served))
+        self.0.get(&source).map(|copy| (&copy.start, copy.served))
     }
 
     /// Whether storing a write that one source has sent could bring back a value that another source has deleted.
@@ -155,28 +155,28 @@ impl Copies {
     /// That other source has seen the write, and may have removed a tombstone for it. Its copy has already gone past
     /// the key, so no later page would remove the value again.
     pub(super) fn may_have_deleted(&self, Update { key, version }: &Update) -> bool {
-        self.0.values().any(|copying| {
-            copying.theirs.as_ref().is_some_and(|theirs| theirs.may_have_deleted(key, version))
-                && is_before(key, &copying.start)
+        self.0.values().any(|copy| {
+            copy.seen_at_first_page.as_ref().is_some_and(|seen| seen.may_have_deleted(key, version))
+                && is_before(key, &copy.start)
         })
     }
 
     /// Asks each source for its current page, unless it was asked only a short time ago.
     pub(super) fn ask_for_pages(&mut self, env: &mut Env<'_>, state: &State) {
-        for (source, copying) in &mut self.0 {
-            if copying.due <= env.now.mono && env.peers.reachable().contains(source) {
-                copying.attempts = PAUSE_TICKS_MAX.min(copying.attempts + 1);
-                let pause_ticks = copying.attempts + copying.extra_ticks;
-                copying.due = env.now.mono + Micros(BUSY_TICK.0 * pause_ticks);
+        for (source, copy) in &mut self.0 {
+            if copy.ask_again_at <= env.now.mono && env.peers.reachable().contains(source) {
+                copy.attempts = PAUSE_TICKS_MAX.min(copy.attempts + 1);
+                let pause_ticks = copy.attempts + copy.extra_ticks;
+                copy.ask_again_at = env.now.mono + Micros(BUSY_TICK.0 * pause_ticks);
 
                 // The source leaves out the writes in `seen`. So name only those of the served partitions, and it sends
                 // all writes of the others.
                 let mut seen = Box::new(state.seen.clone());
-                seen.keep_only(copying.served);
+                seen.keep_only(copy.served);
                 let request = CausalMessage::Copy {
-                    correlation: copying.correlation,
+                    correlation: copy.correlation,
                     generation: state.generation,
-                    start: copying.start.clone(),
+                    start: copy.start.clone(),
                     seen,
                 };
                 // The request depends on nothing in the log, so it need not wait for a sync.
@@ -194,18 +194,17 @@ impl Copies {
         correlation: CorrelationId,
         seen: Seen,
     ) -> Option<Seen> {
-        let copying = self.0.get_mut(&from)?;
-        if copying.correlation != correlation {
+        let copy = self.0.get_mut(&from)?;
+        if copy.correlation != correlation {
             // An earlier page has arrived twice, so its request was repeated too soon. The current page is queued
             // behind the duplicate, so wait longer before asking again.
-            copying.extra_ticks =
-                EXTRA_TICKS_MAX.min(copying.extra_ticks + EXTRA_TICKS_PER_DUPLICATE);
-            copying.due = now + Micros(BUSY_TICK.0 * (1 + copying.extra_ticks));
+            copy.extra_ticks = EXTRA_TICKS_MAX.min(copy.extra_ticks + EXTRA_TICKS_PER_DUPLICATE);
+            copy.ask_again_at = now + Micros(BUSY_TICK.0 * (1 + copy.extra_ticks));
             return None;
         }
 
-        // On the first page, `theirs` is not set yet, and `seen` is what it will be.
-        Some(copying.theirs.clone().unwrap_or(seen))
+        // If no earlier page has been stored, this is the first one.
+        Some(copy.seen_at_first_page.clone().unwrap_or(seen))
     }
 
     pub(super) fn end(&mut self, source: NodeId) {
@@ -240,7 +239,8 @@ impl SentPages {
     /// Whether this page was sent so recently that it has probably not arrived yet.
     pub(super) fn is_under_way(&self, now: Mono, page: PageId, is_link_full: bool) -> bool {
         let Some(sent) = self.0.get(&page.peer) else { return false };
-        let bytes_per_micro = if is_link_full { FULL_LINK_SPEED } else { USUAL_LINK_SPEED };
+        let bytes_per_micro =
+            if is_link_full { FULL_LINK_BYTES_PER_MICRO } else { USUAL_LINK_BYTES_PER_MICRO };
         sent.correlation == page.correlation && now < sent.at + Micros(sent.bytes / bytes_per_micro)
     }
 }

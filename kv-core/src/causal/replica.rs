@@ -108,13 +108,9 @@ impl Replica {
             return false;
         }
 
-        // `me` is the name under which this replica writes. `theirs` and `mine` are the writes that the straggler has
-        // last reported, and those that this replica has.
         let Some(me) = self.claims.actor() else { return false };
-        let Some(theirs) = self.stability.report_of(node, me.generation) else { return false };
-        // All partitions of the shard have the same replicas, so the first one stands for the shard.
-        let mine = self.claims.state().seen.at(me.span.start);
-        writes_ahead(me, mine, theirs) < WRITES_AHEAD_MAX
+        let Some(reported) = self.stability.report_of(node, me.generation) else { return false };
+        writes_ahead(me, self.claims.shard_writes(), reported) < WRITES_AHEAD_MAX
     }
 
     // Layouts, turns and ticks
@@ -153,7 +149,7 @@ impl Replica {
         self.broadcast.end_turn(env, &self.claims);
         // The *backlogs* are the recent writes that `broadcast` keeps in memory. Keep them within their limit.
         self.trim_backlogs(env, &mut Waits::default());
-        self.salvage(env);
+        self.continue_salvage(env);
     }
 
     /// Continues the work that has waited for a background read of the disk.
@@ -175,16 +171,15 @@ impl Replica {
     /// Looks after the stored data, and repeats what has not succeeded yet.
     pub(super) fn tick(&mut self, env: &mut Env<'_>) {
         // A compaction may have found damage, which the store records as suspect ranges of keys.
-        let (start, end) = stored::range();
-        // `is_ready` means that the node takes part in a generation: it has entered one, and has not stopped since.
-        if self.claims.is_ready() && env.store.has_suspects(&start, &end) {
+        let (start, end) = stored::whole_range();
+        if self.claims.takes_part() && env.store.has_suspects(&start, &end) {
             self.on_damage(env);
         }
 
         // Both calls do nothing unless work is left: a damaged store, or a generation that is yet to be entered.
-        self.salvage(env);
+        self.continue_salvage(env);
         self.follow_layout(env);
-        if self.claims.is_ready() {
+        if self.claims.takes_part() {
             // After an error, the next tick tries again.
             let _ = self.claims.remove_former_partitions(env);
         }
@@ -229,7 +224,7 @@ impl Replica {
         self.lag = Lag::default();
     }
 
-    /// Stops if a read has found damage. Call this after every step that reads through [`Claims`].
+    /// Stops if a read has found damage. Call this after every call that reads through [`Claims`].
     fn stop_if_damaged(&mut self, now: Mono) {
         if self.claims.are_given_up() {
             self.stop();
@@ -238,7 +233,7 @@ impl Replica {
     }
 
     /// After damage, rewrites one page of the store in each turn.
-    fn salvage(&mut self, env: &mut Env<'_>) {
+    fn continue_salvage(&mut self, env: &mut Env<'_>) {
         let has_rewritten_page = self.claims.salvage(env);
         if has_rewritten_page {
             self.timers.wake_after_turn(env.now.mono);

@@ -14,10 +14,10 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::state::Claims;
-use super::{CHANGES_MAX, Env};
+use super::{BEFORE_FIRST_USE, CHANGES_MAX, Env};
 use crate::io::outbox::Outbox;
 use crate::model::error::{Invalid, RequestError, Unavailable, Unknown};
-use crate::model::id::{Generation, LogPosition, NodeId, RequestId};
+use crate::model::id::{LogPosition, NodeId, RequestId};
 use crate::model::limit::Limit;
 use crate::model::request::Reply;
 use crate::model::ring::sharding::{SHARD_NODES_MIN, ShardingChange, across_zones};
@@ -29,28 +29,25 @@ use crate::model::time::{Micros, Mono};
 /// and each of those adds a counter to the stored version vectors.
 const TEMPORARY_ACTORS_MAX: Limit = Limit { usual: 16, lowest: 2 };
 
-/// The generation of a keyspace that has no shards yet.
-const BEFORE_FIRST_USE: Generation = Generation(0);
-
 /// A change that a client waits for.
 #[derive(Clone, Debug)]
-struct Pending {
+struct RequestedChange {
     change: ShardingChange,
 
     /// Whether a layout has contained the change. It is then never proposed again.
-    in_force: bool,
+    is_in_force: bool,
 
     deadline: Mono,
 }
 
 /// The changes that clients wait for, and the proposals that the node has yet to pass to the metadata group.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Changes {
-    pending: BTreeMap<RequestId, Pending>,
+pub(super) struct Proposer {
+    pending: BTreeMap<RequestId, RequestedChange>,
     proposals: Vec<ShardingChange>,
 }
 
-impl Changes {
+impl Proposer {
     /// Proposes the change that a client asks for, unless the layout contains it already.
     pub(super) fn request(
         &mut self,
@@ -64,21 +61,22 @@ impl Changes {
         }
 
         let deadline = env.now.mono + timeout;
-        self.pending.insert(id, Pending { change: change.clone(), in_force: false, deadline });
+        self.pending
+            .insert(id, RequestedChange { change: change.clone(), is_in_force: false, deadline });
 
         // The change may be in force already, or impossible. It is then answered at once, and not proposed.
-        self.answer(env);
-        if self.pending.get(&id).is_some_and(|pending| !pending.in_force) {
+        self.answer_finished(env);
+        if self.pending.get(&id).is_some_and(|pending| !pending.is_in_force) {
             self.proposals.push(change);
         }
         Ok(())
     }
 
     /// Answers the changes that are done, have become impossible, or took too long.
-    pub(super) fn answer(&mut self, env: &mut Env<'_>) {
+    pub(super) fn answer_finished(&mut self, env: &mut Env<'_>) {
         let sharding = &env.layout.causal;
         // A replica has an entry in `progress` once it has copied enough to serve its shard.
-        let all_serve = sharding
+        let do_all_replicas_serve = sharding
             .shards
             .iter()
             .flatten()
@@ -90,21 +88,22 @@ impl Changes {
             // A change is in force if applying it again would change nothing.
             let after = env.layout.sharding_after(&pending.change);
             if after.as_ref() == Ok(sharding) {
-                pending.in_force = true;
+                pending.is_in_force = true;
             }
 
             // The client waits until the new replicas serve. A change of the *view*, the list of nodes that a later
             // resharding may use, moves no data, so there is nothing to wait for.
-            let is_done = all_serve || matches!(pending.change, ShardingChange::View { .. });
-            let result = if pending.in_force && is_done {
+            let is_done =
+                do_all_replicas_serve || matches!(pending.change, ShardingChange::View { .. });
+            let result = if pending.is_in_force && is_done {
                 Ok(Reply::Done)
-            } else if !pending.in_force
+            } else if !pending.is_in_force
                 && let Err(error) = after
             {
                 Err(error)
             } else if env.now.mono < pending.deadline {
                 return true;
-            } else if pending.in_force {
+            } else if pending.is_in_force {
                 Ok(Reply::InProgress)
             } else {
                 Err(Unknown::ChangeTimeout.into())
@@ -122,19 +121,19 @@ impl Changes {
         let generation = sharding.generation;
 
         // The changes of clients are repeated one at a time.
-        if let Some(pending) = self.pending.values().find(|pending| !pending.in_force) {
+        if let Some(pending) = self.pending.values().find(|pending| !pending.is_in_force) {
             self.proposals.push(pending.change.clone());
         }
 
         // Before the keyspace is first used, it has no shards. Ending that generation creates them.
-        let must_end = if generation == BEFORE_FIRST_USE {
+        let must_end_generation = if generation == BEFORE_FIRST_USE {
             needs_shards
         } else {
             // A node that has found damage can take part again only in a new generation.
             let is_damaged = generation == claims.state().damaged;
             is_damaged || (sharding.is_settled() && should_drop_temporary_actors(env, claims))
         };
-        if must_end {
+        if must_end_generation {
             self.proposals.push(ShardingChange::EndGeneration(generation));
         }
 
@@ -172,7 +171,10 @@ impl Changes {
 }
 
 /// The change that divides the nodes into `count` shards.
-pub(super) fn reshard(env: &Env<'_>, count: usize) -> Result<ShardingChange, RequestError> {
+pub(super) fn change_for_shard_count(
+    env: &Env<'_>,
+    count: usize,
+) -> Result<ShardingChange, RequestError> {
     // The members that may get a shard. Each shard needs at least `SHARD_NODES_MIN` of them.
     let nodes = env.layout.view(env.peers.reachable());
     let sharding = &env.layout.causal;
@@ -202,14 +204,13 @@ pub(super) fn reshard(env: &Env<'_>, count: usize) -> Result<ShardingChange, Req
 
 /// Whether the shard has too many temporary actors, and all members are up, so that a new generation can settle.
 fn should_drop_temporary_actors(env: &Env<'_>, claims: &Claims) -> bool {
-    // A node without an actor is no replica of any shard.
-    if claims.actor().is_none() {
+    if !claims.is_replica() {
         return false;
     }
 
     // `latest_dots` has the last write of each actor in this node's shard. `usual` maps a temporary actor to the
     // regular one of the same replica.
-    let latest_dots = claims.state().seen.at(claims.span().start).latest();
+    let latest_dots = claims.shard_writes().latest();
     let temporary = latest_dots.filter(|dot| dot.actor != dot.actor.usual());
 
     temporary.count() > env.settings.limit(TEMPORARY_ACTORS_MAX)

@@ -28,12 +28,12 @@ pub(super) struct Barrier {
     generation: Generation,
 
     /// The replicas that have not said what they have.
-    silent: BTreeSet<NodeId>,
+    unanswered: BTreeSet<NodeId>,
 
     /// The writes that the other replicas have reported.
-    needed: Seen,
+    reported_writes: Seen,
 
-    /// When to ask the silent replicas again.
+    /// When to ask the replicas in `unanswered` again.
     ask_at: Mono,
 }
 
@@ -48,8 +48,14 @@ impl Barrier {
         };
         // A shard may also name nodes that are not members. `poll` drops those.
         let nodes = env.layout.members.keys().chain(sharding.shards.iter().flatten());
-        let silent = nodes.copied().filter(must_answer).collect();
-        Self { correlation, generation, silent, needed: Seen::default(), ask_at: env.now.mono }
+        let unanswered = nodes.copied().filter(must_answer).collect();
+        Self {
+            correlation,
+            generation,
+            unanswered,
+            reported_writes: Seen::default(),
+            ask_at: env.now.mono,
+        }
     }
 
     /// The barrier is valid only in this generation, that is, until the shards or the members change.
@@ -66,13 +72,17 @@ impl Barrier {
         seen: &Seen,
         span: Span,
     ) {
-        if self.correlation == correlation && self.silent.remove(&from) {
-            self.needed.merge(seen, span);
+        if self.correlation != correlation {
+            return;
+        }
+        let is_first_answer = self.unanswered.remove(&from);
+        if is_first_answer {
+            self.reported_writes.merge(seen, span);
         }
     }
 
-    /// Asks the silent replicas if that is due. Returns whether this replica has every write of its shard that was
-    /// acknowledged before the first call. Fails if it needs a member that cannot be reached.
+    /// Asks the replicas that have not answered, if that is due. Returns whether this replica has every write of its
+    /// shard that was acknowledged before the first call. Fails if it needs a member that cannot be reached.
     ///
     /// `claims` says which writes this replica has, and `copies` from which members it is still copying partitions.
     pub(super) fn poll(
@@ -90,7 +100,7 @@ impl Barrier {
         let has_earlier_writes =
             env.layout.causal.shards.is_empty() || claims.state().seen.floor(span) == generation;
 
-        let mut missing = first_member_down(env, self.silent.iter());
+        let mut missing = first_member_down(env, self.unanswered.iter());
         if missing.is_none() && !has_earlier_writes {
             missing = first_member_down(env, copies.sources());
         }
@@ -99,20 +109,20 @@ impl Barrier {
         }
 
         // The writes of a member that was removed are lost for good, unless another replica has them.
-        self.silent.retain(|node| env.layout.members.contains_key(node));
+        self.unanswered.retain(|node| env.layout.members.contains_key(node));
 
         if self.ask_at <= env.now.mono {
             self.ask_at = env.now.mono + BUSY_TICK;
             let request = CausalMessage::AskLatest { correlation: self.correlation, generation };
-            for &node in &self.silent {
+            for &node in &self.unanswered {
                 // The request promises nothing, so it need not wait for the log to be durable.
                 send(env.out, node, LogPosition::START, request.clone());
             }
         }
 
         Ok(has_earlier_writes
-            && self.silent.is_empty()
-            && claims.state().seen.includes(&self.needed, span))
+            && self.unanswered.is_empty()
+            && claims.state().seen.includes(&self.reported_writes, span))
     }
 }
 

@@ -16,7 +16,7 @@ use alloc::collections::BTreeMap;
 
 use super::state::Claims;
 use super::{Env, send};
-use crate::model::causality::{CausalContext, CausalDot, Vector};
+use crate::model::causality::{Actor, CausalContext, CausalDot, Vector};
 use crate::model::id::{Generation, LogPosition, NodeId};
 use crate::model::message::causal::CausalMessage;
 use crate::model::ring::sharding::Sharding;
@@ -26,7 +26,7 @@ use crate::primitives::injected_bugs::{Bug, is_injected};
 #[derive(Clone, Debug, Default)]
 pub(super) struct Stability {
     /// The stable writes of all shards.
-    writes: Vector,
+    stable: Vector,
 
     /// What each replica of this shard has on disk.
     durable: BTreeMap<NodeId, Vector>,
@@ -42,7 +42,7 @@ impl Stability {
         // Raise the context's floor, and drop its entries for earlier generations: the floor stands for all of them.
         context.writes.raise(sharding.settled);
         if sharding.is_settled() {
-            context.writes.drop_covered_by(&self.writes);
+            context.writes.drop_covered_by(&self.stable);
         }
     }
 
@@ -58,7 +58,7 @@ impl Stability {
 
     /// Notes the writes that another replica knows to be stable.
     pub(super) fn note_stable(&mut self, writes: &Vector) {
-        self.writes.merge(writes);
+        self.stable.merge(writes);
     }
 
     /// Works out what has become stable in this shard, and passes on what is stable anywhere. Each tick calls this.
@@ -72,22 +72,16 @@ impl Stability {
 
         // This replica may count a write as on its own disk only after a sync. So it works in two steps: it puts the
         // applied writes into `unsynced`, and counts them at a later tick, when the log is durable that far.
-        // All partitions of a shard have the same replicas, so the first one, `span.start`, stands for the shard.
-        let applied = claims.state().seen.at(me.span.start);
+        let applied = claims.shard_writes();
         if self.unsynced_at <= env.store.durable() {
             let synced = core::mem::replace(&mut self.unsynced, applied.clone());
             self.unsynced_at = claims.state_at();
             self.note_durable(claims.me(), &synced);
         }
 
-        // An actor's writes are stable up to the lowest counter that any replica has on disk. A replica that has not
-        // reported counts as `None`, which is lower than all.
         for CausalDot { actor, .. } in applied.latest() {
-            let last_durable = |writes: &Vector| writes.next(actor).counter - 1;
-            let counter_at = |node| self.durable.get(&node).map(last_durable);
-            let lowest = required_replicas(env, me.span.start).map(counter_at).min();
-            if let Some(Some(counter)) = lowest {
-                self.writes.add(CausalDot { actor, counter });
+            if let Some(counter) = self.last_stable_counter(env, me.span.start, actor) {
+                self.stable.add(CausalDot { actor, counter });
             }
         }
 
@@ -96,9 +90,18 @@ impl Stability {
             && let Some(next) = next_replica(env, claims.me())
             && next != claims.me()
         {
-            let message = CausalMessage::Stable(me.generation, self.writes.clone());
+            let message = CausalMessage::Stable(me.generation, self.stable.clone());
             send(env.out, next, LogPosition::START, message);
         }
+    }
+
+    /// The counter up to which all replicas of a partition have an actor's writes on disk. `None` if a replica has not
+    /// reported yet.
+    fn last_stable_counter(&self, env: &Env<'_>, partition: u16, actor: Actor) -> Option<u64> {
+        let last_durable = |writes: &Vector| writes.next(actor).counter - 1;
+        let counter_at = |node| self.durable.get(&node).map(last_durable);
+        // `None` sorts first, so one missing report makes the minimum `None`.
+        required_replicas(env, partition).map(counter_at).min().flatten()
     }
 }
 

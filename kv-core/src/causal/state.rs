@@ -24,7 +24,7 @@ use super::{Env, stored};
 use crate::format;
 use crate::format::causal::State;
 use crate::format::keys::CAUSAL;
-use crate::model::causality::{Actor, CausalDot, Span, Version};
+use crate::model::causality::{Actor, CausalDot, Span, Vector, Version};
 use crate::model::error::{ReadFault, RequestError};
 use crate::model::id::{ClusterId, Epoch, Generation, LogPosition, NodeId};
 use crate::model::message::causal::Update;
@@ -40,7 +40,7 @@ const UNSYNCED_BYTES_MAX: u64 = 128 << 20;
 
 impl State {
     /// The first write of an actor that this node lacks. The actor must be of the node's own shard.
-    pub(super) fn next(&self, actor: Actor) -> CausalDot {
+    pub(super) fn next_dot(&self, actor: Actor) -> CausalDot {
         self.seen.at(actor.span.start).next(actor)
     }
 }
@@ -91,13 +91,13 @@ enum Content {
 
 /// What decides between two writes of a key, and how much space replacing one frees.
 #[derive(Clone, Copy)]
-struct Summary {
+struct RankAndSize {
     /// Of two writes, the one with the later stamp wins. The dot, a write's unique name, breaks a tie.
     rank: (Stamp, CausalDot),
     value_bytes: u64,
 }
 
-impl Summary {
+impl RankAndSize {
     fn of(version: &Version) -> Self {
         Self { rank: version.rank(), value_bytes: value_bytes(version) }
     }
@@ -122,7 +122,7 @@ impl Claims {
     }
 
     /// Whether the node takes part in a generation, as a replica or as a source of copies.
-    pub(super) fn is_ready(&self) -> bool {
+    pub(super) fn takes_part(&self) -> bool {
         matches!(self.role, Role::Source | Role::Replica(_))
     }
 
@@ -130,6 +130,21 @@ impl Claims {
     /// current generation.
     pub(super) fn actor(&self) -> Option<Actor> {
         if let Role::Replica(actor) = self.role { Some(actor) } else { None }
+    }
+
+    pub(super) fn is_replica(&self) -> bool {
+        self.actor().is_some()
+    }
+
+    /// The writes of its own shard that this node has. All partitions of a shard have the same replicas, so the first
+    /// one stands for the shard.
+    pub(super) fn shard_writes(&self) -> &Vector {
+        self.state.seen.at(self.span().start)
+    }
+
+    /// The other replicas of this node's shard that can be reached.
+    pub(super) fn shard_peers(&self, env: &Env<'_>) -> Vec<NodeId> {
+        self.peers(env, self.span().start)
     }
 
     /// The partitions of this node's shard. Empty if the node is no replica.
@@ -140,7 +155,7 @@ impl Claims {
     /// The replica that broadcasts leave out because it is much slower than the others, if any. It asks for new writes
     /// at its own pace. A replica is left out only if another one still gets the writes at once.
     pub(super) fn skipped_replica(&self, env: &Env<'_>) -> Option<NodeId> {
-        let has_two_peers = |_| self.peers(env, self.span().start).len() > 1;
+        let has_two_peers = |_| self.shard_peers(env).len() > 1;
         env.peers.skipped(has_two_peers)
     }
 
@@ -151,7 +166,7 @@ impl Claims {
     }
 
     /// Whether this replica has the writes of all earlier generations.
-    pub(super) fn has_copied(&self) -> bool {
+    pub(super) fn has_earlier_generations(&self) -> bool {
         self.actor().is_some_and(|actor| self.state.seen.floor(actor.span) == actor.generation)
     }
 
@@ -184,14 +199,14 @@ impl Claims {
 impl Claims {
     /// Whether the node takes part in the generation of the layout.
     pub(super) fn follows(&self, layout: &Layout) -> bool {
-        self.is_ready()
+        self.takes_part()
             && self.state.admission == self.admission(layout)
             && self.state.generation == layout.causal.generation
     }
 
     /// Enters the generation of the layout. Returns the node's previous generation, or `None` if it cannot enter yet.
     pub(super) fn enter(&mut self, env: &mut Env<'_>) -> Option<Generation> {
-        invariant!(!self.is_ready(), "a node leaves one generation before it enters the next");
+        invariant!(!self.takes_part(), "a node leaves one generation before it enters the next");
         let sharding = &env.layout.causal;
         if sharding.shards.is_empty() {
             return None;
@@ -239,8 +254,8 @@ impl Claims {
         // The new admission has begun a new generation. If the folder knows that generation already, it is from another
         // history of the cluster, where the same dots name other writes. The node then starts empty, further below.
         let sharding = &env.layout.causal;
-        let awaited_admission = self.state.awaits_admission_to(env.layout.cluster);
-        if awaited_admission && self.state.generation < sharding.generation {
+        let was_awaiting_admission = self.state.awaits_admission_to(env.layout.cluster);
+        if was_awaiting_admission && self.state.generation < sharding.generation {
             let kept = State {
                 admission,
                 // The partitions of other shards stay until those have copied them.
@@ -318,9 +333,9 @@ impl Claims {
         state: State,
     ) -> Result<Vec<&'a Arc<Update>>, RequestError> {
         let mut batch = Batch::default();
-        let mut stored = Vec::new();
-        let mut in_batch: BTreeMap<_, Summary> = BTreeMap::new();
-        let mut freed = 0;
+        let mut winners = Vec::new();
+        let mut in_batch: BTreeMap<_, RankAndSize> = BTreeMap::new();
+        let mut freed_bytes = 0;
 
         for update in updates {
             // Skip a write that the node has seen before, and may have deleted since. The tombstone may be gone, so
@@ -330,28 +345,28 @@ impl Claims {
             }
 
             // An earlier write in this batch replaces what the store holds.
-            let old = if let Some(&summary) = in_batch.get(&update.key) {
-                Some(summary)
+            let old = if let Some(&earlier) = in_batch.get(&update.key) {
+                Some(earlier)
             } else {
                 let (version, _) = self.load(env, &update.key)?;
-                version.as_ref().map(Summary::of)
+                version.as_ref().map(RankAndSize::of)
             };
 
-            let new = Summary::of(&update.version);
+            let new = RankAndSize::of(&update.version);
             if outranks(new.rank, old.map(|old| old.rank)) {
                 in_batch.insert(&update.key, new);
-                freed += old.map_or(0, |old| old.value_bytes.saturating_sub(new.value_bytes));
+                freed_bytes += old.map_or(0, |old| old.value_bytes.saturating_sub(new.value_bytes));
                 stored::put(update, &mut batch);
-                stored.push(update);
+                winners.push(update);
             }
         }
 
-        let only_deletes = stored.iter().all(|update| update.version.value.is_none());
+        let only_deletes = winners.iter().all(|update| update.version.value.is_none());
         let content = if only_deletes { Content::NoValues } else { Content::Values };
         self.write_with_state(env, batch, state, content)?;
         // Tell the store how many bytes of values were replaced, so that it can reclaim their space.
-        env.store.note_dead(freed);
-        Ok(stored)
+        env.store.note_dead(freed_bytes);
+        Ok(winners)
     }
 
     /// Writes a batch together with a new state. After an error, nothing has changed.
@@ -410,9 +425,11 @@ impl Claims {
         key: &[u8],
     ) -> Result<(Option<Version>, LogPosition), RequestError> {
         let key = stored::version_key(key);
-        self.read(env, |env| match env.store.get_with(&key, &*env.disk, stored::decode)? {
-            Some((version, at)) => Ok((Some(version?), at)),
-            None => Ok((None, LogPosition::START)),
+        self.read_with_retry(env, |env| {
+            match env.store.get_with(&key, &*env.disk, stored::decode)? {
+                Some((version, at)) => Ok((Some(version?), at)),
+                None => Ok((None, LogPosition::START)),
+            }
         })
     }
 
@@ -420,7 +437,7 @@ impl Claims {
         let state = &self.state;
         invariant!(self.role != Role::Damaged, "a replica stops as soon as it finds damage");
         invariant!(self.progress_at <= self.state_at, "progress rests on a state that was written");
-        if self.is_ready() {
+        if self.takes_part() {
             invariant!(
                 state.damaged < state.generation && state.salvage.is_none(),
                 "after damage, a node takes part only in a later generation"
@@ -447,13 +464,13 @@ pub(super) fn value_bytes(version: &Version) -> u64 {
 }
 
 /// Whether a write replaces the one that its key holds. Any write outranks `None`, an absent key.
-fn outranks(rank: (Stamp, CausalDot), held: Option<(Stamp, CausalDot)>) -> bool {
-    held < Some(rank) || is_injected(Bug::ArbitrationByArrival)
+fn outranks(rank: (Stamp, CausalDot), old_rank: Option<(Stamp, CausalDot)>) -> bool {
+    old_rank < Some(rank) || is_injected(Bug::ArbitrationByArrival)
 }
 
 /// A batch that removes the writes of all partitions outside a span.
 fn remove_all_but(span: Span) -> Batch {
-    let (start, end) = stored::range();
+    let (start, end) = stored::whole_range();
     let mut batch = Batch::default();
     batch.remove_range(start, stored::key_at(span.start, &[]));
     batch.remove_range(stored::key_at(span.end, &[]), end);

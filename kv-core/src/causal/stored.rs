@@ -27,7 +27,7 @@ use crate::model::message::causal::Update;
 use crate::model::request::causal::Cursor;
 use crate::model::settings::Settings;
 use crate::storage::disk::Disk;
-use crate::storage::{Batch, Direction, Key, PASSED_MAX, Step, Store, Waits};
+use crate::storage::{Batch, Direction, Key, PASSED_MAX, Step as Scanned, Store, Waits};
 
 /// After this many keys, a walk ends with the current partition, so that other work does not wait for long.
 const WALK_KEYS: Limit = Limit { usual: 4_000, lowest: 8 };
@@ -86,7 +86,7 @@ pub(crate) fn key_at(partition: u16, key: &[u8]) -> Key {
 }
 
 /// The start and the end of the part of the store that has the writes.
-pub(super) fn range() -> (Key, Key) {
+pub(super) fn whole_range() -> (Key, Key) {
     (key_at(0, &[]), key_at(PARTITIONS, &[]))
 }
 
@@ -103,6 +103,19 @@ pub(crate) fn put(update: &Update, batch: &mut Batch) {
 pub(super) enum OnDamage {
     Fail,
     Skip,
+}
+
+/// What a walk does after it has visited a write.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Walk {
+    Continue,
+    Stop,
+}
+
+impl Walk {
+    pub(super) fn continue_if(condition: bool) -> Self {
+        if condition { Self::Continue } else { Self::Stop }
+    }
 }
 
 /// The store to read from, and what determines how far one step goes.
@@ -133,21 +146,21 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Visits writes from `start` on and before the partition `end`, until `visit` returns false. Returns where to
+/// Visits writes from `start` on and before `end_partition`, until `visit` stops the walk. Returns where to
 /// continue.
 ///
 /// A scan gives that position to its client, which must not learn of other keys from it. So the position contains a key
-/// only if `visit` returned false for that key. If the walk stops by itself, because it has taken long enough, it stops
+/// only if `visit` has stopped the walk there. If the walk stops by itself, because it has taken long enough, it stops
 /// at the start of a partition, where the position needs no key.
 pub(super) fn walk(
     reader: &Reader<'_>,
     start: &Cursor,
-    end: u16,
+    end_partition: u16,
     on_damage: OnDamage,
-    visit: &mut dyn FnMut(Update) -> bool,
+    visit: &mut dyn FnMut(Update) -> Walk,
 ) -> Result<Cursor, ReadFault> {
     let first = key_at(start.partition, &start.key);
-    let last = key_at(end, &[]);
+    let last = key_at(end_partition, &[]);
     let mut scan = reader.store.scan(&first, Some(&last), Direction::Forward);
     if on_damage == OnDamage::Skip {
         scan = scan.skipping_damage();
@@ -155,15 +168,14 @@ pub(super) fn walk(
 
     let mut visited = 0;
     let mut current_partition = start.partition;
-    // `scan_budget` limits how many removed keys the store's scan skips before it returns. `Step` is the result of one
-    // such call, and not a step of the walk.
+    // `scan_budget` limits how many removed keys the store's scan skips before it returns.
     let mut scan_budget = reader.limit(PASSED_MAX);
-    while let Some(step) = scan.step(reader.disk, &mut scan_budget)? {
-        let item = match step {
-            Step::Found(item) => item,
+    while let Some(scanned) = scan.step(reader.disk, &mut scan_budget)? {
+        let item = match scanned {
+            Scanned::Found(item) => item,
             // The scan has used up its budget on removed keys, and only says which key it has reached. The walk ends
             // as soon as that key is in another partition.
-            Step::Paused(key) => match parse_key(key) {
+            Scanned::Paused(key) => match parse_key(key) {
                 Some((partition, _)) if partition != current_partition => {
                     return Ok(Cursor::at(partition));
                 }
@@ -183,33 +195,37 @@ pub(super) fn walk(
         visited += 1;
         current_partition = partition;
 
-        if !visit(Update { key: Bytes::copy_from_slice(key), version }) {
+        let after_visit = visit(Update { key: Bytes::copy_from_slice(key), version });
+        if after_visit == Walk::Stop {
             // Appending a zero byte gives the next possible key.
             return Ok(Cursor { partition, key: [key, &[0]].concat().into() });
         }
     }
-    Ok(Cursor::at(end))
+    Ok(Cursor::at(end_partition))
 }
 
-/// Reads the wanted writes from `start` on and before the partition `end`, until they fill one message or the step has
+/// Reads the wanted writes from `start` on and before `end_partition`, until they fill one message or the step has
 /// read enough.
-pub(super) fn page(
+pub(super) fn read_page(
     reader: &Reader<'_>,
     start: &Cursor,
-    end: u16,
+    end_partition: u16,
     on_damage: OnDamage,
     is_wanted: &dyn Fn(&Update) -> bool,
 ) -> Result<Page, ReadFault> {
     let mut updates = Vec::new();
     let mut bytes = 0;
-    let mut examined = 0;
-    let next = walk(reader, start, end, on_damage, &mut |update| {
-        examined += update.bytes();
+    let mut examined_bytes = 0;
+    let next = walk(reader, start, end_partition, on_damage, &mut |update| {
+        examined_bytes += update.bytes();
         if is_wanted(&update) {
             bytes += update.bytes();
             updates.push(Arc::new(update));
         }
-        bytes < reader.limit(MESSAGE_BYTES) as u64 && examined < reader.examined_bytes_max()
+        Walk::continue_if(
+            bytes < reader.limit(MESSAGE_BYTES) as u64
+                && examined_bytes < reader.examined_bytes_max(),
+        )
     })?;
     Ok(Page { updates, next })
 }
@@ -245,7 +261,8 @@ mod tests {
         }
         let reaches_end = |store: &mut Store, disk: &dyn Disk| {
             let reader = Reader { settings, store, disk, waits: Waits::default() };
-            let page = page(&reader, &Cursor::default(), PARTITIONS, OnDamage::Fail, &|_| false);
+            let page =
+                read_page(&reader, &Cursor::default(), PARTITIONS, OnDamage::Fail, &|_| false);
             page.map(|page| page.next.partition == PARTITIONS)
         };
 

@@ -35,7 +35,7 @@ use bytes::Bytes;
 
 use super::stable_writes::Stability;
 use super::state::Claims;
-use super::stored::OnDamage;
+use super::stored::{OnDamage, Walk};
 use super::timers::Timers;
 use super::{Env, stored};
 use crate::model::causality::{CausalContext, CausalDot, PARTITIONS, Vector, Version};
@@ -47,25 +47,26 @@ use crate::model::settings::Settings;
 use crate::storage::{Batch, Waits};
 
 /// How many tombstones the list in memory holds. The node searches its store for the others later.
-const KNOWN_MAX: Limit = Limit { usual: 50_000, lowest: 4 };
+const LISTED_MAX: Limit = Limit { usual: 50_000, lowest: 4 };
 
 /// How many tombstones are read in one tick.
-const STEP_KEYS: Limit = Limit { usual: 2_048, lowest: 2 };
+const KEYS_PER_TICK: Limit = Limit { usual: 2_048, lowest: 2 };
 
 /// The tombstones of a node. After a start, it knows none of them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tombstones {
-    /// The list: the keys of the tombstones, each with the dot of its delete.
-    known: BTreeMap<Bytes, CausalDot>,
+    /// The keys of the tombstones, each with the dot of its delete.
+    listed: BTreeMap<Bytes, CausalDot>,
 
-    /// Whether each tombstone is in `known`, or will be found by the current search. If not, another search is needed.
-    are_tracked: bool,
+    /// Whether each tombstone is in `listed`, or will be found by the current search. If not, another search is needed.
+    will_all_be_listed: bool,
 
     /// Where the current search of the store continues.
-    search: Option<Cursor>,
+    search_from: Option<Cursor>,
 
-    /// The key in `known` at which the next removal begins, so that tombstones which must stay do not block the others.
-    next: Bytes,
+    /// The key in `listed` at which the next removal begins, so that tombstones which must stay do not block the
+    /// others.
+    removal_from: Bytes,
 
     /// One report of each replica. They are kept until this replica has all writes in them, even if newer reports
     /// arrive. Under load, the newest reports might always name some write that is still on its way here.
@@ -80,12 +81,12 @@ impl Tombstones {
     /// Updates the list after a write was stored: a delete adds its key, and a value takes it out.
     pub(super) fn note(&mut self, Update { key, version }: &Update, settings: &Settings) {
         if version.value.is_some() {
-            self.known.remove(key);
-        } else if self.known.len() < settings.limit(KNOWN_MAX) || self.known.contains_key(key) {
+            self.listed.remove(key);
+        } else if self.listed.len() < settings.limit(LISTED_MAX) || self.listed.contains_key(key) {
             // A copy, because the key may be part of a much larger buffer.
-            self.known.insert(Bytes::copy_from_slice(key), version.dot);
+            self.listed.insert(Bytes::copy_from_slice(key), version.dot);
         } else {
-            self.are_tracked = false;
+            self.will_all_be_listed = false;
         }
     }
 
@@ -104,17 +105,18 @@ impl Tombstones {
         timers: &mut Timers,
     ) -> Result<(), RequestError> {
         // Nothing is removed on a node that is no replica, or while replicas still copy after a change of the shards.
-        let is_replica = claims.actor().is_some();
-        if !is_replica || !env.layout.causal.is_settled() {
+        if !claims.is_replica() || !env.layout.causal.is_settled() {
             return Ok(());
         }
 
-        self.search(env, claims, timers)?;
-        let Some(reports) = self.take_reports(env, claims, stability) else { return Ok(()) };
+        self.continue_search(env, claims, timers)?;
+        let Some(reports) = self.take_reports_once_caught_up(env, claims, stability) else {
+            return Ok(());
+        };
 
         // Choose the next tombstones that all replicas have, and wait until their keys are in memory.
         // After several waits for the disk, `step_size` chooses fewer keys.
-        let count = self.removal_waits.step_size(env.settings.limit(STEP_KEYS));
+        let count = self.removal_waits.step_size(env.settings.limit(KEYS_PER_TICK));
         let (keys, next) = self.next_reported(&reports, count);
         let store_keys = keys.iter().map(|key| stored::version_key(key));
         if env.store.poll_keys(store_keys, &mut self.removal_waits, &*env.disk).is_pending() {
@@ -130,15 +132,15 @@ impl Tombstones {
         if next.is_some() {
             timers.tick_soon(env.now.mono);
         }
-        self.next = next.unwrap_or_default();
+        self.removal_from = next.unwrap_or_default();
         Ok(())
     }
 
     /// The keys of up to `count` tombstones that are in all reports, and the key of the next such tombstone.
     fn next_reported(&self, reports: &[Vector], count: usize) -> (Vec<Bytes>, Option<Bytes>) {
         let mut reported = self
-            .known
-            .range(self.next.clone()..)
+            .listed
+            .range(self.removal_from.clone()..)
             .filter(|(_, dot)| is_reported(**dot, reports))
             .map(|(key, _)| key.clone());
         let keys = reported.by_ref().take(count).collect();
@@ -156,7 +158,7 @@ impl Tombstones {
     ) -> Result<(), RequestError> {
         let mut batch = Batch::default();
         let mut state = claims.state().clone();
-        let mut gone = Vec::new();
+        let mut keys_to_unlist = Vec::new();
 
         for key in keys {
             let (version, _) = claims.load(env, &key)?;
@@ -171,27 +173,27 @@ impl Tombstones {
                 batch.remove(stored::version_key(&key));
             }
             // The key leaves the list, also if it no longer had a tombstone.
-            gone.push(key);
+            keys_to_unlist.push(key);
         }
         claims.commit_without_values(env, batch, state)?;
 
-        for key in gone {
+        for key in keys_to_unlist {
             // The store counts the freed bytes, to decide when reclaiming their disk space is worth the work.
             env.store.note_dead(key.len() as u64 + stored::TOMBSTONE_BYTES);
-            self.known.remove(&key);
+            self.listed.remove(&key);
         }
         Ok(())
     }
 
     /// Returns a report of each replica, once this one has all writes in them. The next call then begins with new
     /// reports.
-    fn take_reports(
+    fn take_reports_once_caught_up(
         &mut self,
         env: &Env<'_>,
         claims: &Claims,
         stability: &Stability,
     ) -> Option<Vec<Vector>> {
-        if self.known.is_empty() {
+        if self.listed.is_empty() {
             return None;
         }
 
@@ -209,36 +211,38 @@ impl Tombstones {
     }
 
     /// Searches the next part of the store for tombstones, if some may be missing from the list.
-    fn search(
+    fn continue_search(
         &mut self,
         env: &mut Env<'_>,
         claims: &mut Claims,
         timers: &mut Timers,
     ) -> Result<(), RequestError> {
         // One step finds up to half as many tombstones as the list can hold, so wait until the list has that much room.
-        let half_of_list = env.settings.limit(KNOWN_MAX) / 2;
-        if self.known.len() > half_of_list {
+        let half_of_list = env.settings.limit(LISTED_MAX) / 2;
+        if self.listed.len() > half_of_list {
             return Ok(());
         }
 
-        // Start a search if one is needed. If the list overflows during the search, `note` clears `are_tracked` again.
-        if self.search.is_none() && !self.are_tracked {
-            self.are_tracked = true;
-            self.search = Some(Cursor::default());
+        // Start a search if one is needed. If the list overflows during the search, `note` clears `will_all_be_listed`
+        // again.
+        if self.search_from.is_none() && !self.will_all_be_listed {
+            self.will_all_be_listed = true;
+            self.search_from = Some(Cursor::default());
         }
-        let Some(start) = self.search.clone() else { return Ok(()) };
+        let Some(start) = self.search_from.clone() else { return Ok(()) };
 
         // An *attempt* does not block. If it needs a block from the disk, it is pending, and a later tick repeats it.
         let step = claims.attempt(env, &mut self.search_waits, |reader| {
             let mut found = Vec::new();
-            let mut examined = 0;
+            let mut examined_bytes = 0;
             let next = stored::walk(reader, &start, PARTITIONS, OnDamage::Fail, &mut |update| {
-                examined += update.bytes();
+                examined_bytes += update.bytes();
                 if update.version.value.is_none() {
                     found.push(update);
                 }
-                // The walk continues while this is true.
-                found.len() < half_of_list && examined < reader.examined_bytes_max()
+                Walk::continue_if(
+                    found.len() < half_of_list && examined_bytes < reader.examined_bytes_max(),
+                )
             })?;
             Ok((found, next))
         });
@@ -246,10 +250,10 @@ impl Tombstones {
             for update in &found {
                 self.note(update, env.settings);
             }
-            self.search = if next.partition < PARTITIONS { Some(next) } else { None };
+            self.search_from = if next.partition < PARTITIONS { Some(next) } else { None };
         }
 
-        if self.search.is_some() {
+        if self.search_from.is_some() {
             timers.tick_soon(env.now.mono);
         }
         Ok(())

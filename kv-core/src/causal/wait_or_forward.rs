@@ -1,9 +1,9 @@
 //! Decides where a request of the causal keyspace goes: it is served here, waits here, or is forwarded to a replica.
 //!
-//! A replica can serve a request only once it has the writes in the client's context. [`Router::serve_or_choose`] tries
-//! that, or chooses what else to do, and [`Router::route`] acts on the result. A request that waits is routed again
-//! whenever something may have changed, and in each *tick* of the timer. The keyspace has no shards until its first
-//! read or write, which therefore waits for them.
+//! A replica can serve a request only once it has the writes in the client's context. [`Router::serve_or_choose_route`]
+//! tries that, or chooses what else to do, and [`Router::route`] acts on the result. A request that waits is routed
+//! again whenever something may have changed, and in each *tick* of the timer. The keyspace has no shards until its
+//! first read or write, which therefore waits for them.
 //!
 //! Only the node that is connected to the client forwards a request. It tries again if the other node was not a replica
 //! after all, but never repeats a write that may have taken effect.
@@ -60,7 +60,7 @@ struct Operation {
     partition: u16,
     deadline: Mono,
     reply_limit: ReplyLimit,
-    awaited: Awaited,
+    awaited: WaitsFor,
 
     /// Only for a complete scan, on the replica that serves it.
     barrier: Option<Barrier>,
@@ -96,7 +96,7 @@ impl OpenRequest for Operation {
 
 /// What an operation waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Awaited {
+enum WaitsFor {
     /// The first shards, or agreement on the current ones.
     Shards,
 
@@ -116,7 +116,7 @@ enum Route {
     NothingStored,
 
     /// The operation waits on this node.
-    Wait(Awaited),
+    Wait(WaitsFor),
 
     /// The operation is forwarded to this replica.
     Forward(NodeId),
@@ -127,7 +127,7 @@ enum Route {
     Refuse(RequestError),
 }
 
-/// The reads, writes and scans that wait on this node. It borrows the node's own replica, `local`, to serve them.
+/// The reads, writes and scans that wait on this node. It borrows the node's own replica to serve them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Router {
     operations: InFlight<Operation>,
@@ -145,7 +145,10 @@ impl Router {
     /// Removes and returns the writes that `whose` selects, if they wait here and have changed nothing yet.
     pub(super) fn withdraw(&mut self, whose: Whose) -> Vec<UnappliedWrite> {
         let unwritten = self.operations.unwritten(whose);
-        unwritten.iter().filter_map(|id| Some(self.operations.remove(id)?.as_write())).collect()
+        unwritten
+            .iter()
+            .filter_map(|id| Some(self.operations.remove(id)?.as_unapplied_write()))
+            .collect()
     }
 
     /// Finds the open write of a client, so that it can be withdrawn. If it was forwarded, also returns where it went.
@@ -156,10 +159,10 @@ impl Router {
         }
 
         let forward = match operation.awaited {
-            Awaited::Answer(to) => Some(Forward { to, correlation, about: None }),
-            Awaited::Shards | Awaited::Writes => None,
+            WaitsFor::Answer(to) => Some(Forward { to, correlation, about: None }),
+            WaitsFor::Shards | WaitsFor::Writes => None,
         };
-        Some((operation.as_write(), forward))
+        Some((operation.as_unapplied_write(), forward))
     }
 
     pub(super) fn check_invariants(&self) {
@@ -177,7 +180,7 @@ impl Router {
     pub(super) fn start(
         &mut self,
         env: &mut Env<'_>,
-        local: &mut Replica,
+        own_replica: &mut Replica,
         operation: NewOperation,
     ) -> bool {
         let NewOperation { origin, request, timeout, reply_limit } = operation;
@@ -196,8 +199,9 @@ impl Router {
         };
 
         // A scan or a backup should not start a keyspace that nobody uses.
-        let must_propose_shards =
-            env.layout.causal.shards.is_empty() && !is_scan(&request) && !self.needs_shards();
+        let must_propose_shards = env.layout.causal.shards.is_empty()
+            && !is_scan_or_pin(&request)
+            && !self.needs_shards();
 
         let operation = Operation {
             origin,
@@ -205,19 +209,19 @@ impl Router {
             partition,
             deadline: env.now.mono + timeout,
             reply_limit,
-            awaited: Awaited::Shards,
+            awaited: WaitsFor::Shards,
             barrier: None,
             has_waited: false,
             disk_waits: Waits::default(),
         };
-        self.route(env, local, operation);
+        self.route(env, own_replica, operation);
         must_propose_shards
     }
 
     /// Tries again with the operations that wait on this node.
-    pub(super) fn resume(&mut self, env: &mut Env<'_>, local: &mut Replica) {
+    pub(super) fn resume(&mut self, env: &mut Env<'_>, own_replica: &mut Replica) {
         for operation in self.operations.extract(&mut |operation| operation.waits_here()) {
-            self.route(env, local, operation);
+            self.route(env, own_replica, operation);
         }
     }
 
@@ -225,27 +229,27 @@ impl Router {
     pub(super) fn on_prefetched(
         &mut self,
         env: &mut Env<'_>,
-        local: &mut Replica,
+        own_replica: &mut Replica,
         read: PrefetchId,
     ) {
         let mut awaits_this_read = |operation: &mut Operation| {
             operation.waits_here() && operation.disk_waits.awaited() == Some(read)
         };
         for operation in self.operations.extract(&mut awaits_this_read) {
-            self.route(env, local, operation);
+            self.route(env, own_replica, operation);
         }
     }
 
     /// Answers an operation, forwards it, or lets it wait.
-    fn route(&mut self, env: &mut Env<'_>, local: &mut Replica, mut operation: Operation) {
+    fn route(&mut self, env: &mut Env<'_>, own_replica: &mut Replica, mut operation: Operation) {
         let origin = operation.origin;
-        let correlation = local.new_correlation();
+        let correlation = own_replica.new_correlation();
 
-        operation.awaited = match self.serve_or_choose(env, local, &mut operation) {
+        operation.awaited = match self.serve_or_choose_route(env, own_replica, &mut operation) {
             Route::Wait(awaited) => awaited,
             Route::Forward(replica) => {
                 operation.forward(env, replica, correlation);
-                Awaited::Answer(replica)
+                WaitsFor::Answer(replica)
             }
             Route::Served(reply, after) => {
                 origin.limit_wait(env.out, after, operation.deadline, env.settings);
@@ -260,25 +264,25 @@ impl Router {
         operation.has_waited = true;
         // Each routing files the operation under a new correlation, so a late answer to an earlier forward is ignored.
         self.operations.insert(correlation, operation);
-        local.timers.tick_soon(env.now.mono);
+        own_replica.timers.tick_soon(env.now.mono);
     }
 
     /// Serves an operation if this node can do so now. Otherwise, decides what else becomes of it.
-    fn serve_or_choose(
+    fn serve_or_choose_route(
         &self,
         env: &mut Env<'_>,
-        local: &mut Replica,
+        own_replica: &mut Replica,
         operation: &mut Operation,
     ) -> Route {
         let partition = operation.partition;
         let sharding = &env.layout.causal;
         let has_shards = !sharding.shards.is_empty();
-        let is_replica = sharding.replicas(partition).any(|node| node == local.claims().me());
+        let is_replica = sharding.replicas(partition).any(|node| node == own_replica.claims().me());
 
         // Without shards, a scan finds nothing. But the keyspace may have begun without this node knowing, so a
         // complete scan asks the other members first.
-        if !has_shards && is_scan(&operation.request) && !operation.has_seen_writes() {
-            match operation.poll_barrier(env, local) {
+        if !has_shards && is_scan_or_pin(&operation.request) && !operation.context_names_writes() {
+            match operation.poll_barrier(env, own_replica) {
                 Ok(true) => return Route::NothingStored,
                 Ok(false) => {} // Some members have yet to answer, so the scan waits below.
                 Err(cause) => return Route::Refuse(cause.into()),
@@ -286,25 +290,25 @@ impl Router {
         }
 
         // Try to serve the operation here. If that is not possible, look for a replica that is better placed.
-        let other_replica = if local.serves(partition) {
-            match operation.try_to_serve(env, local) {
+        let other_replica = if own_replica.serves(partition) {
+            match operation.try_to_serve(env, own_replica) {
                 Ok(Some((reply, after))) => return Route::Served(reply, after),
                 Err(error) => return Route::Refuse(error),
                 // The operation waits for the disk, so it stays here.
                 Ok(None) if operation.awaits_disk() => None,
                 // Writes are missing, which another replica may have.
-                Ok(None) => replica_far_ahead(env, local, partition),
+                Ok(None) => replica_far_ahead(env, own_replica, partition),
             }
         } else {
-            choose_replica(env, local.claims(), partition, is_replica)
+            choose_replica(env, own_replica.claims(), partition, is_replica)
         };
 
         // From here on, the operation stays open on this node, even if it is forwarded.
-        if !self.may_wait(operation, env.settings) {
+        if !self.has_room_for(operation, env.settings) {
             return Route::Refuse(RequestError::Busy);
         }
         if !has_shards {
-            return Route::Wait(Awaited::Shards);
+            return Route::Wait(WaitsFor::Shards);
         }
 
         // Only the client's node forwards. A request that a peer has forwarded waits here, or goes back to that peer.
@@ -317,41 +321,41 @@ impl Router {
             return Route::Forward(replica);
         }
 
-        if is_replica { Route::Wait(Awaited::Writes) } else { Route::NoReplica }
+        if is_replica { Route::Wait(WaitsFor::Writes) } else { Route::NoReplica }
     }
 
     /// Whether a read or write is open. Unlike scans, those need the keyspace to have shards.
     pub(super) fn needs_shards(&self) -> bool {
-        self.operations.iter().any(|(_, operation)| !is_scan(&operation.request))
+        self.operations.iter().any(|(_, operation)| !is_scan_or_pin(&operation.request))
     }
 
     /// Handles another replica's answer to the barrier of a complete scan: the writes that it has `seen`.
     pub(super) fn on_latest(
         &mut self,
         env: &mut Env<'_>,
-        local: &mut Replica,
+        own_replica: &mut Replica,
         from: NodeId,
         correlation: CorrelationId,
         seen: &Seen,
     ) {
-        let span = local.claims().span();
+        let span = own_replica.claims().span();
         let mut has_barrier =
             |operation: &mut Operation| operation.barrier.is_some() && operation.waits_here();
         for mut operation in self.operations.extract(&mut has_barrier) {
             if let Some(barrier) = &mut operation.barrier {
                 barrier.on_latest(from, correlation, seen, span);
             }
-            self.route(env, local, operation);
+            self.route(env, own_replica, operation);
         }
     }
 
     /// Whether a request that this node has forwarded waits for the answer of a member.
     pub(super) fn awaits(&self, node: NodeId) -> bool {
-        self.operations.iter().any(|(_, operation)| operation.awaited == Awaited::Answer(node))
+        self.operations.iter().any(|(_, operation)| operation.awaited == WaitsFor::Answer(node))
     }
 
     /// Whether there is room for another open operation. Some is reserved for changes of the shards.
-    fn may_wait(&self, operation: &Operation, settings: &Settings) -> bool {
+    fn has_room_for(&self, operation: &Operation, settings: &Settings) -> bool {
         self.operations.len() < OPERATIONS_MAX - CHANGES_MAX
             && self.operations.fits(operation.bytes(), settings)
     }
@@ -366,7 +370,7 @@ impl Router {
     ) {
         let Some(operation) = self.operations.get_mut(&correlation) else { return };
         // A late answer is ignored: the operation has ended, or no longer waits for this node.
-        if operation.awaited != Awaited::Answer(from) {
+        if operation.awaited != WaitsFor::Answer(from) {
             return;
         }
 
@@ -375,38 +379,48 @@ impl Router {
             self.operations.remove(&correlation);
         } else {
             // The two nodes disagree about the shards. The operation waits here again, until it is next routed.
-            operation.awaited = Awaited::Shards;
+            operation.awaited = WaitsFor::Shards;
         }
     }
 
     /// Stops waiting for the answers of a replica, because the link to it was lost.
-    pub(super) fn on_link_down(&mut self, env: &mut Env<'_>, local: &mut Replica, peer: NodeId) {
+    pub(super) fn on_link_down(
+        &mut self,
+        env: &mut Env<'_>,
+        own_replica: &mut Replica,
+        peer: NodeId,
+    ) {
         for operation in
-            self.operations.extract(&mut |operation| operation.awaited == Awaited::Answer(peer))
+            self.operations.extract(&mut |operation| operation.awaited == WaitsFor::Answer(peer))
         {
-            self.retry(env, local, operation);
+            self.route_again_or_give_up(env, own_replica, operation);
         }
     }
 
     /// Ends the waits that took too long, and those for replicas that have fallen silent.
-    pub(super) fn expire(&mut self, env: &mut Env<'_>, local: &mut Replica) {
+    pub(super) fn expire(&mut self, env: &mut Env<'_>, own_replica: &mut Replica) {
         let is_silent = |node| !env.peers.may_answer(node);
         let mut is_over = |operation: &mut Operation| {
             operation.deadline <= env.now.mono
-                || matches!(operation.awaited, Awaited::Answer(node) if is_silent(node))
+                || matches!(operation.awaited, WaitsFor::Answer(node) if is_silent(node))
         };
         for operation in self.operations.extract(&mut is_over) {
-            self.retry(env, local, operation);
+            self.route_again_or_give_up(env, own_replica, operation);
         }
     }
 
     /// Routes a read again while there is time. A write is given up: either its time is up, or it was forwarded and may
     /// have taken effect.
-    fn retry(&mut self, env: &mut Env<'_>, local: &mut Replica, operation: Operation) {
+    fn route_again_or_give_up(
+        &mut self,
+        env: &mut Env<'_>,
+        own_replica: &mut Replica,
+        operation: Operation,
+    ) {
         if operation.is_write() || operation.deadline <= env.now.mono {
             operation.give_up(env.out);
         } else {
-            self.route(env, local, operation);
+            self.route(env, own_replica, operation);
         }
     }
 }
@@ -417,28 +431,27 @@ impl Operation {
     fn try_to_serve(
         &mut self,
         env: &mut Env<'_>,
-        local: &mut Replica,
+        own_replica: &mut Replica,
     ) -> Result<Option<(Reply, LogPosition)>, RequestError> {
-        let has_passed_barrier = self.poll_barrier(env, local)?;
+        let has_passed_barrier = self.poll_barrier(env, own_replica)?;
         if !has_passed_barrier {
             return Ok(None);
         }
-        if self.is_write() && self.must_refuse_as_busy(env, local) {
+        if self.is_write() && self.must_refuse_as_busy(env, own_replica) {
             return Err(RequestError::Busy);
         }
 
         // If the key has left the memory while the request waited, fetch it again first.
         if self.has_waited
             && let CausalRequest::Key { key, .. } = &self.request
-            && env
-                .store
-                .poll_keys([version_key(key)], &mut self.disk_waits, &*env.disk)
-                .is_pending()
         {
-            return Ok(None);
+            let fetch = env.store.poll_keys([version_key(key)], &mut self.disk_waits, &*env.disk);
+            if fetch.is_pending() {
+                return Ok(None);
+            }
         }
 
-        let served = local.serve(env, &self.request, self.partition, &mut self.disk_waits)?;
+        let served = own_replica.serve(env, &self.request, self.partition, &mut self.disk_waits)?;
         if !self.is_write()
             && let Some((reply, _)) = &served
         {
@@ -452,7 +465,7 @@ impl Operation {
     fn poll_barrier(
         &mut self,
         env: &mut Env<'_>,
-        local: &mut Replica,
+        own_replica: &mut Replica,
     ) -> Result<bool, Unavailable> {
         if self.coverage() != Coverage::Complete {
             return Ok(true);
@@ -460,9 +473,10 @@ impl Operation {
 
         // After a change of the shards or the members, the scan needs a new barrier.
         self.barrier.take_if(|barrier| barrier.generation() != env.layout.causal.generation);
-        let new_barrier = || Barrier::new(env, local.claims().me(), local.new_correlation());
+        let new_barrier =
+            || Barrier::new(env, own_replica.claims().me(), own_replica.new_correlation());
         let barrier = self.barrier.get_or_insert_with(new_barrier);
-        barrier.poll(env, local.claims(), local.copies())
+        barrier.poll(env, own_replica.claims(), own_replica.copies())
     }
 
     fn forward(&self, env: &mut Env<'_>, replica: NodeId, correlation: CorrelationId) {
@@ -475,7 +489,7 @@ impl Operation {
         send(env.out, replica, LogPosition::START, message);
     }
 
-    fn as_write(&self) -> UnappliedWrite {
+    fn as_unapplied_write(&self) -> UnappliedWrite {
         let &Self { origin, deadline, reply_limit, .. } = self;
         let request = Request::Causal { request: self.request.clone(), timeout: None };
         UnappliedWrite { origin, request, deadline, reply_limit }
@@ -484,11 +498,11 @@ impl Operation {
     /// Ends the operation with an error that says what it has waited for.
     fn give_up(self, out: &mut Outbox) {
         let error = match self.awaited {
-            Awaited::Shards => Unavailable::NoShards.into(),
-            Awaited::Writes if self.awaits_disk() => RequestError::Busy,
-            Awaited::Writes => Unavailable::DependenciesMissing.into(),
-            Awaited::Answer(_) if self.is_write() => Unknown::ReplicaTimeout.into(),
-            Awaited::Answer(_) => Unavailable::ShardDown.into(),
+            WaitsFor::Shards => Unavailable::NoShards.into(),
+            WaitsFor::Writes if self.awaits_disk() => RequestError::Busy,
+            WaitsFor::Writes => Unavailable::DependenciesMissing.into(),
+            WaitsFor::Answer(_) if self.is_write() => Unknown::ReplicaTimeout.into(),
+            WaitsFor::Answer(_) => Unavailable::ShardDown.into(),
         };
         fail(out, self.origin, error);
     }
@@ -539,13 +553,13 @@ impl Operation {
     }
 
     /// Whether the request is a scan whose context names writes, which proves that the keyspace has shards.
-    fn has_seen_writes(&self) -> bool {
+    fn context_names_writes(&self) -> bool {
         let CausalRequest::ScanAfter(_, context) = &self.request else { return false };
         context.writes != Vector::default()
     }
 
     fn waits_here(&self) -> bool {
-        !matches!(self.awaited, Awaited::Answer(_))
+        !matches!(self.awaited, WaitsFor::Answer(_))
     }
 
     fn awaits_disk(&self) -> bool {
@@ -554,11 +568,11 @@ impl Operation {
 
     /// Whether a disk or a link of a replica is so far behind with earlier writes that this one must be refused. This
     /// also tells the pacing of large writes whether a link is full.
-    fn must_refuse_as_busy(&self, env: &Env<'_>, local: &mut Replica) -> bool {
+    fn must_refuse_as_busy(&self, env: &Env<'_>, own_replica: &mut Replica) -> bool {
         let size = Size::of(value_bytes(&self.request));
 
         // A much slower replica may be left out when a write is sent to the others. It then holds up no write.
-        let skipped = local.claims().skipped_replica(env);
+        let skipped = own_replica.claims().skipped_replica(env);
         let receivers = || {
             env.layout.causal.replicas(self.partition).filter(move |node| Some(*node) != skipped)
         };
@@ -566,12 +580,12 @@ impl Operation {
         // If the slow replica cannot be skipped, small writes may still get a little ahead of it.
         let must_keep_up = |node| {
             receivers().any(|receiver| receiver == node)
-                && (size == Size::Large || !local.may_get_ahead_of(env, node))
+                && (size == Size::Large || !own_replica.may_get_ahead_of(env, node))
         };
 
         // `must_wait` is given `Size::Small` even for a large write. Whether the links have room for a large one is
         // left to the pacing below.
-        if local.is_disk_behind()
+        if own_replica.is_disk_behind()
             || rules::must_wait(env.store, env.peers, Size::Small, must_keep_up)
         {
             return true;
@@ -581,7 +595,12 @@ impl Operation {
             return false;
         }
         let is_link_full = !receivers().all(|node| env.peers.link_has_room(node, size));
-        local.pacing.delays_write(env.now.mono, is_link_full, env.store.durable(), env.store.end())
+        own_replica.pacing.delays_write(
+            env.now.mono,
+            is_link_full,
+            env.store.durable(),
+            env.store.end(),
+        )
     }
 
     fn is_write(&self) -> bool {
@@ -591,9 +610,9 @@ impl Operation {
 
 /// A replica from which this one is copying many pages. A request that lacks writes is forwarded there, because that
 /// replica may already have them, and the copy would keep the client waiting for long.
-fn replica_far_ahead(env: &Env<'_>, local: &Replica, partition: u16) -> Option<NodeId> {
-    let peers = local.claims().peers(env, partition);
-    peers.into_iter().find(|peer| local.copies().is_far_behind(*peer))
+fn replica_far_ahead(env: &Env<'_>, own_replica: &Replica, partition: u16) -> Option<NodeId> {
+    let peers = own_replica.claims().peers(env, partition);
+    peers.into_iter().find(|peer| own_replica.copies().is_far_behind(*peer))
 }
 
 /// Chooses the replica to forward a request to. The partition picks among equally good ones, so that different nodes
@@ -625,7 +644,7 @@ fn fail(out: &mut Outbox, origin: Origin, error: RequestError) {
 }
 
 /// Whether a request reads a range: a scan, or the pin with which a backup begins.
-fn is_scan(request: &CausalRequest) -> bool {
+fn is_scan_or_pin(request: &CausalRequest) -> bool {
     request.scan().is_some() || matches!(request, CausalRequest::Pin { .. })
 }
 

@@ -18,8 +18,8 @@
 //! - A [`batch`] writes several keys together.
 //! - A [`restore`] replaces a damaged copy.
 //!
-//! [`Coordinator`] holds the state. The logic is in [`Steps`], which adds the replica and the node's environment for
-//! one input. Each of the files above adds its methods to `Steps`.
+//! [`Coordinator`] holds the state. The logic is in [`ActiveCoordinator`], which adds the replica and the node's
+//! environment for one input. Each of the files above adds its methods to that type.
 
 mod answer;
 mod batch;
@@ -39,7 +39,8 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use self::hedging::Hedging;
-use self::operation::{Operation, Phase, Purpose, QuorumCall, State, find};
+use self::operation::{Operation, Phase, Purpose, QuorumCall, State, call_and_state};
+use self::read::Confirmation;
 use self::unconfirmed::Unconfirmed;
 use super::repair::hinted_handoff::Hints;
 use super::replica::Replica;
@@ -47,6 +48,7 @@ use super::{Env, OPERATIONS_MAX};
 use crate::io::outbox::Outbox;
 use crate::model::error::{RequestError, Unknown};
 use crate::model::id::{NodeId, PrefetchId, RequestId};
+use crate::model::message::CorrelationId;
 use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{EventualRequest, KeyWrite, Receipt};
 use crate::model::time::{Micros, Mono};
@@ -67,8 +69,17 @@ pub(super) struct Coordinator {
     pub(super) hints: Hints,
 }
 
+/// How long an operation may take.
+#[derive(Clone, Copy)]
+pub(super) enum Timeout {
+    /// As long as its request says, or else the settings.
+    AsRequested,
+    /// The client has waited already, here or at another node, and only this much time is left.
+    Remaining(Micros),
+}
+
 /// The coordinator at work, with what it borrows for one input.
-pub(super) struct Steps<'a, 'env> {
+pub(super) struct ActiveCoordinator<'a, 'env> {
     env: &'a mut Env<'env>,
     replica: &'a mut Replica,
     open: &'a mut InFlight<Box<Operation>>,
@@ -83,18 +94,18 @@ impl Coordinator {
         &'a mut self,
         env: &'a mut Env<'env>,
         replica: &'a mut Replica,
-    ) -> Steps<'a, 'env> {
+    ) -> ActiveCoordinator<'a, 'env> {
         let Self { open, hedging, unconfirmed, hints } = self;
-        Steps { env, replica, open, hedging, unconfirmed, hints }
+        ActiveCoordinator { env, replica, open, hedging, unconfirmed, hints }
     }
 
     /// Removes the operations of the writes that have changed nothing yet, and returns these writes. `whose` selects
     /// the writes by the client or the member that has sent them.
     pub(super) fn withdraw(&mut self, whose: Whose) -> Vec<UnappliedWrite> {
         let unwritten = self.open.unwritten(whose);
-        let withdraw = |id| {
-            let operation = self.open.remove(id)?;
-            Some(operation.call.as_write(operation.unwritten()?))
+        let withdraw = |correlation| {
+            let operation = self.open.remove(correlation)?;
+            Some(operation.call.as_unapplied_write(operation.unwritten()?))
         };
         unwritten.iter().filter_map(withdraw).collect()
     }
@@ -107,10 +118,10 @@ impl Coordinator {
 
         if let State::Forwarded { writes, to, .. } = state {
             let forward = Forward { to: *to, correlation, about: Some(call.plan.partition) };
-            Some((call.as_write(writes), Some(forward)))
+            Some((call.as_unapplied_write(writes), Some(forward)))
         } else {
             let writes = operation.unwritten()?;
-            Some((call.as_write(writes), None))
+            Some((call.as_unapplied_write(writes), None))
         }
     }
 
@@ -128,7 +139,7 @@ impl Coordinator {
         self.open.len()
     }
 
-    pub(super) fn clients(&self) -> usize {
+    pub(super) fn waiting_clients(&self) -> usize {
         self.open.clients()
     }
 
@@ -154,7 +165,7 @@ impl Coordinator {
             if let Origin::Client(id) = operation.call.origin
                 && let Some(error) = operation.removal_error()
             {
-                out.reply(id, operation.call.after, Err(error));
+                out.reply(id, operation.call.depends_on, Err(error));
             }
         }
 
@@ -164,14 +175,23 @@ impl Coordinator {
     }
 }
 
-impl Steps<'_, '_> {
+impl ActiveCoordinator<'_, '_> {
     /// Starts an operation, or forwards it if it is a write that another node must coordinate.
-    /// `time_left` replaces the timeout in the request, for a client that has already waited at another node.
     pub(super) fn start(
         &mut self,
         origin: Origin,
         request: EventualRequest,
-        time_left: Option<Micros>,
+        reply_limit: ReplyLimit,
+    ) {
+        self.start_with_timeout(origin, request, Timeout::AsRequested, reply_limit);
+    }
+
+    /// Like [`Self::start`], for a request that may have used up a part of its time.
+    pub(super) fn start_with_timeout(
+        &mut self,
+        origin: Origin,
+        request: EventualRequest,
+        timeout: Timeout,
         reply_limit: ReplyLimit,
     ) {
         // A watch needs no quorum, so it is no operation. The replica handles it.
@@ -181,11 +201,12 @@ impl Steps<'_, '_> {
 
         // `writes` is empty for a read, and has one entry for each key that a put, a delete or a batch changes.
         let (mut call, writes) =
-            match QuorumCall::new(self.env, origin, &request, time_left, reply_limit) {
+            match QuorumCall::new(self.env, origin, &request, timeout, reply_limit) {
                 Ok(checked) => checked,
                 Err(error) => return self.refuse(origin, error),
             };
-        if self.open.len() >= OPERATIONS_MAX || !self.open.fits(call.bytes, self.env.settings) {
+        if self.open.len() >= OPERATIONS_MAX || !self.open.fits(call.value_bytes, self.env.settings)
+        {
             return self.refuse(origin, RequestError::Busy);
         }
 
@@ -231,7 +252,7 @@ impl Steps<'_, '_> {
         // End the current delivery of hints, which may have used this link. The copies that the peer has not confirmed
         // become hints.
         self.hints.interrupt();
-        self.unconfirmed.give_up(self.env, peer, self.hints);
+        self.unconfirmed.on_link_down(self.env, peer, self.hints);
 
         // Reads that wait for the peer ask the owners that they have left out so far.
         for correlation in self.open.select(|operation| operation.call.readers.is_asked(peer)) {
@@ -243,7 +264,7 @@ impl Steps<'_, '_> {
         // Writes check whether they can still get their quorums.
         for correlation in self.open.select(|operation| matches!(operation.state, State::Write(_)))
         {
-            self.check_write(correlation);
+            self.answer_write_if_decided(correlation);
         }
 
         for correlation in self.open.select(|operation| operation.is_forwarded_to(peer)) {
@@ -254,7 +275,7 @@ impl Steps<'_, '_> {
     /// Repeats to a peer the requests that it has not answered.
     pub(super) fn on_link_up(&mut self, peer: NodeId) {
         for correlation in self.open.select(|operation| !operation.is_answered()) {
-            let Some((call, state)) = find(self.open, correlation) else { continue };
+            let Some((call, state)) = call_and_state(self.open, correlation) else { continue };
             match state {
                 State::Read(read) => match &read.phase {
                     // A read *repairs* the owners that have answered with a stale copy: it sends them the merged one.
@@ -263,8 +284,7 @@ impl Steps<'_, '_> {
                         if read.receipt.repaired.contains(&peer) && !repair.is_held_by(peer) =>
                     {
                         let merged = repair.merged().clone();
-                        // The repair carries the read's own id, so that the read learns of its confirmation.
-                        self.repair_replica(correlation, correlation, peer, &merged);
+                        self.repair_replica(correlation, Confirmation::Awaited, peer, &merged);
                     }
                     _ if call.readers.awaits(peer) => {
                         call.readers.ask(self.env, correlation, &call.plan, peer);
@@ -277,27 +297,30 @@ impl Steps<'_, '_> {
         }
     }
 
-    /// Starts each read again with the current readers, and sends each write to the current writers that have not
-    /// confirmed it.
+    /// Adapts to a new layout, in which a key may have other owners: starts each read again, and sends each write to
+    /// the owners that have not confirmed it.
     pub(super) fn follow_layout(&mut self) {
         for correlation in self.open.select(|_| true) {
             let Some(operation) = self.open.get_mut(&correlation) else { continue };
             if let State::Write(write) = &mut operation.state {
                 write.follow_layout(self.env, &operation.call.plan);
                 write.ask(self.env, correlation, &operation.call, |_| true);
-                self.check_write(correlation);
-            } else if operation.is_reading()
-                && let Some(operation) = self.open.remove(&correlation)
-            {
-                // With a new id, answers from before the change no longer count. If this read restores a damaged copy,
-                // the replica's list of such reads needs the new id, too.
-                let renewed = self.replica.new_correlation();
-                self.replica.restores.renumber(&operation.call.plan.key, correlation, renewed);
-                self.open.insert(renewed, operation);
-                self.restart_read(renewed);
+                self.answer_write_if_decided(correlation);
+            } else if operation.is_reading() {
+                self.restart_read_with_new_id(correlation);
             }
         }
         self.hedging.follow_layout(self.env.layout);
+    }
+
+    /// Starts a read again, so that late answers to its earlier requests do not count.
+    fn restart_read_with_new_id(&mut self, old_id: CorrelationId) {
+        let Some(operation) = self.open.remove(&old_id) else { return };
+        let new_id = self.replica.new_correlation();
+        // If this read restores a damaged copy, the replica's list of such reads needs the new id, too.
+        self.replica.restores.renumber(&operation.call.plan.key, old_id, new_id);
+        self.open.insert(new_id, operation);
+        self.restart_read(new_id);
     }
 
     /// Continues the operations that have waited for this read of the disk.
@@ -306,16 +329,16 @@ impl Steps<'_, '_> {
             operation.call.waits.awaited() == Some(read) && !operation.is_answered()
         });
         for correlation in awaiting {
-            let Some((call, state)) = find(self.open, correlation) else { continue };
+            let Some((call, state)) = call_and_state(self.open, correlation) else { continue };
             if let State::Draft { .. } = state {
                 // A batch has waited for its keys.
-                self.write_draft(correlation);
+                self.write_batch_when_at_hand(correlation);
             } else if call.readers.asked().next().is_none() {
                 // The read has not asked anybody yet.
                 self.restart_read(correlation);
             } else if call.poll_key(self.env).is_ready() {
                 // The read has asked already, and then had to fetch this node's copy of the key again.
-                self.check_read(correlation);
+                self.continue_read(correlation);
             }
         }
     }
@@ -324,13 +347,13 @@ impl Steps<'_, '_> {
     pub(super) fn on_timer(&mut self) {
         while let Some(correlation) = self.open.pop_expired(self.env.now.mono) {
             let Some(operation) = self.open.get(&correlation) else { continue };
-            let is_removed = is_removed_at_deadline(operation);
+            let must_be_removed = is_removed_at_deadline(operation);
             match operation.timeout_error() {
                 Some(error) => self.finish(correlation, Err(error)),
                 // The read was answered, and has only waited for late readers.
                 None => self.repair_late_answers(correlation),
             }
-            if is_removed {
+            if must_be_removed {
                 self.forget(correlation);
             }
         }

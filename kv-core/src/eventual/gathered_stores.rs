@@ -13,7 +13,7 @@ use bytes::Bytes;
 use super::Env;
 use super::coordinator::Coordinator;
 use super::replica::Replica;
-use super::replica::answers::{Sender, answer_store, confirmed_after, send_layout_if_stale};
+use super::replica::answers::{Sender, answer_store, confirmed_after, send_layout};
 use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::version::Object;
 
@@ -27,8 +27,7 @@ const OBJECTS_MAX: usize = 128;
 /// The objects of the current frame that wait to be stored.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Gathered {
-    /// Whether a frame is being handled.
-    is_open: bool,
+    is_in_frame: bool,
     /// The sender of each object, at the same index. All are the same node, with different correlation ids.
     senders: Vec<Sender>,
     objects: Vec<(Bytes, Object)>,
@@ -37,12 +36,11 @@ pub(super) struct Gathered {
 }
 
 impl Gathered {
-    /// Begins a frame.
-    pub(super) fn open(&mut self) {
-        self.is_open = true;
+    pub(super) fn begin_frame(&mut self) {
+        self.is_in_frame = true;
     }
 
-    /// Keeps an object for [`Self::store`] if it can share the frame's record. Otherwise, stores it at once.
+    /// Keeps an object for [`Self::end_frame`] if it can share the frame's record. Otherwise, stores it at once.
     pub(super) fn add(
         &mut self,
         env: &mut Env<'_>,
@@ -53,13 +51,12 @@ impl Gathered {
         object: Object,
     ) {
         // A message from an older layout must be refused, which `store_alone` does.
-        let has_current_layout = env.layout.epoch <= sender.epoch;
-        let fits_record = self.is_open
-            && has_current_layout
+        let may_share_record = self.is_in_frame
+            && !sender.has_older_layout(env)
             && self.senders.first().is_none_or(|first| first.from == sender.from)
             && self.objects.len() < OBJECTS_MAX
             && object.value_bytes() < LARGE_BYTES;
-        if !fits_record {
+        if !may_share_record {
             return store_alone(env, replica, coordinator, sender, &[(key, object)]);
         }
 
@@ -74,14 +71,14 @@ impl Gathered {
         self.objects.push((key, object));
     }
 
-    /// Ends the frame: stores the gathered objects, and answers their sender.
-    pub(super) fn store(
+    /// Stores the gathered objects, and answers their sender.
+    pub(super) fn end_frame(
         &mut self,
         env: &mut Env<'_>,
         replica: &mut Replica,
         coordinator: &mut Coordinator,
     ) {
-        self.is_open = false;
+        self.is_in_frame = false;
 
         if self.senders.len() > 1
             && let Ok(at) = replica.store_merged(env, &self.objects)
@@ -113,7 +110,8 @@ pub(super) fn store_alone(
     objects: &[(Bytes, Object)],
 ) {
     let partition = objects.first().map(|(key, _)| env.layout.ring.partition_of(key));
-    let stored = if send_layout_if_stale(env, sender.from, sender.epoch) {
+    let stored = if sender.has_older_layout(env) {
+        send_layout(env, sender.from);
         Err(Refusal::StaleEpoch)
     } else {
         // If this node's copy of a key is unreadable, storing fails, and the coordinator begins to restore that copy.

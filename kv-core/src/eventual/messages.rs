@@ -14,6 +14,7 @@
 //! A *correlation id* matches an answer with its request. The *epoch* is the number of the sender's layout. A method
 //! that ends in `_or_restore` also starts to fetch a key from the other owners if this node's copy is damaged.
 
+use super::coordinator::Timeout;
 use super::gathered_stores::store_alone;
 use super::replica::answers::Sender;
 use super::{Env, Eventual, partition_handoff};
@@ -37,8 +38,7 @@ impl Eventual {
         waits: &mut Waits,
     ) {
         let Self { replica, coordinator, repairs, handoff, gathered, .. } = self;
-        // `steps` is the coordinator, together with the environment and the replica that its methods need.
-        let mut steps = coordinator.with(env, replica);
+        let mut active_coordinator = coordinator.with(env, replica);
         match message {
             EventualMessage::Store { correlation, epoch, key, object } => {
                 let sender = Sender { from, correlation, epoch };
@@ -50,42 +50,43 @@ impl Eventual {
                 store_alone(env, replica, coordinator, sender, &objects);
             }
             EventualMessage::Stored { correlation, refused } => {
-                steps.on_stored(from, correlation, refused)
+                active_coordinator.on_stored(from, correlation, refused)
             }
             EventualMessage::StoredAll { correlations } => {
+                let no_refusal = None;
                 for correlation in correlations {
-                    steps.on_stored(from, correlation, None);
+                    active_coordinator.on_stored(from, correlation, no_refusal);
                 }
             }
             EventualMessage::Fetch { correlation, epoch, key, reply_limit, digest } => {
                 let sender = Sender { from, correlation, epoch };
-                steps.fetch_or_restore(sender, &key, reply_limit, digest)
+                active_coordinator.fetch_or_restore(sender, &key, reply_limit, digest)
             }
             EventualMessage::Fetched { correlation, object, seen } => {
-                steps.on_fetched(from, correlation, object, seen);
+                active_coordinator.on_fetched(from, correlation, object, seen);
             }
             EventualMessage::FetchedEqual { correlation, seen } => {
-                steps.on_fetched_equal(from, correlation, seen);
+                active_coordinator.on_fetched_equal(from, correlation, seen);
             }
             EventualMessage::Forward { correlation, request, timeout, .. } => {
-                steps.start(
+                active_coordinator.start_with_timeout(
                     Origin::Peer(from, correlation),
                     *request,
-                    Some(timeout),
+                    Timeout::Remaining(timeout),
                     ReplyLimit::ANY,
                 );
             }
             EventualMessage::Forwarded { correlation, result } => {
-                steps.on_forwarded(from, correlation, result.map(|reply| *reply));
+                active_coordinator.on_forwarded(from, correlation, result.map(|reply| *reply));
             }
             EventualMessage::HandOff { correlation, epoch, objects } => {
                 // A member hands over objects because their partition moves to this node. `epoch` names the copying
                 // stage of that move. A node that does not know of the move yet would believe that it does not
                 // own these objects, and would remove them again. So it does not answer, and the sender tries again.
-                // The confirmation leaves once the log is durable up to `at`.
-                if partition_handoff::is_copying_since(env.layout, epoch)
-                    && let Ok(at) = coordinator.with(env, replica).store_or_restore(&objects)
-                {
+                if !partition_handoff::is_copying_since(env.layout, epoch) {
+                    return;
+                }
+                if let Ok(at) = coordinator.with(env, replica).store_or_restore(&objects) {
                     let confirmation = EventualMessage::HandedOff { correlation };
                     env.out.send(from, None, at, confirmation);
                 }
@@ -134,11 +135,11 @@ impl Eventual {
     /// Begins a *frame*: a group of messages that have arrived together. The objects in its `Store` messages wait for
     /// [`Self::store_gathered`], so that they share one log record.
     pub fn gather_stores(&mut self) {
-        self.gathered.open();
+        self.gathered.begin_frame();
     }
 
     /// Ends a frame, and stores the objects that its messages have brought.
     pub fn store_gathered(&mut self, env: &mut Env<'_>) {
-        self.gathered.store(env, &mut self.replica, &mut self.coordinator);
+        self.gathered.end_frame(env, &mut self.replica, &mut self.coordinator);
     }
 }

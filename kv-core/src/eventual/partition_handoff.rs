@@ -62,11 +62,11 @@ const RESEND_FACTOR_MAX: u64 = 60;
 #[derive(Clone, Debug)]
 pub(super) struct HandOff {
     /// The number of the layout in which the stage began. It identifies the stage.
-    since: Epoch,
+    stage_epoch: Epoch,
     /// Where to continue in the store, or `None` at its end.
-    cursor: Option<Vec<u8>>,
+    next_store_key: Option<Vec<u8>>,
     /// The clocks that remain to be sent after the objects.
-    clocks: Vec<UnsentClock>,
+    unsent_clocks: Vec<UnsentClock>,
     batch: Batch,
     /// Keeps the hand-off within the setting `move_bytes_per_second`.
     throttle: Throttle,
@@ -99,7 +99,7 @@ impl Batch {
 
     /// How long to wait after sending. If nobody has to confirm anything, the next batch follows at once, unless the
     /// objects could not be read.
-    fn pause(&self) -> Micros {
+    fn wait_after_sending(&self) -> Micros {
         if self.is_confirmed() && !self.read_failed {
             return Micros(0);
         }
@@ -121,7 +121,7 @@ struct UnsentClock {
 #[derive(Default)]
 struct NextObjects {
     /// The objects to send to each new owner, with their keys.
-    by_owner: BTreeMap<NodeId, Vec<(Bytes, Object)>>,
+    by_receiver: BTreeMap<NodeId, Vec<(Bytes, Object)>>,
     bytes: u64,
     /// The log position that the objects depend on.
     depends_on: LogPosition,
@@ -170,7 +170,7 @@ impl NextObjects {
             for owner in receivers {
                 read.bytes += stored.encoded.len() as u64;
                 let entry = (Bytes::copy_from_slice(stored.key), object.clone());
-                read.by_owner.entry(owner).or_default().push(entry);
+                read.by_receiver.entry(owner).or_default().push(entry);
             }
         }
         Ok(read)
@@ -185,27 +185,27 @@ impl HandOff {
         current: Option<Self>,
     ) -> Option<Self> {
         let moving = env.layout.moving.as_ref()?;
-        if current.as_ref().is_some_and(|handoff| handoff.since == moving.since) {
+        if current.as_ref().is_some_and(|handoff| handoff.stage_epoch == moving.since) {
             return current;
         }
 
         // Only the copying stage sends anything. In the other stage, this node's part is done at once.
         let is_copying = moving.stage == Stage::Copy;
-        let clocks = (0..env.layout.ring.partitions())
+        let unsent_clocks = (0..env.layout.ring.partitions())
             .map(PartitionId)
             .filter(|partition| is_copying && has_clock(replica, *partition))
             .map(|partition| UnsentClock {
                 partition,
-                seen: replica.seen(partition),
+                seen: replica.full_clock(partition),
                 next_key: Bytes::new(),
             })
             .collect();
         Some(Self {
-            clocks,
+            unsent_clocks,
             batch: Batch::default(),
             throttle: Throttle::default(),
-            since: moving.since,
-            cursor: is_copying.then(|| object_key(PartitionId(0), &[]).to_vec()),
+            stage_epoch: moving.since,
+            next_store_key: is_copying.then(|| object_key(PartitionId(0), &[]).to_vec()),
             depends_on: LogPosition::START,
             next_send_at: env.now.mono,
             confirmed_objects: BTreeMap::new(),
@@ -219,12 +219,12 @@ impl HandOff {
     }
 
     pub(super) fn is_done(&self) -> bool {
-        self.cursor.is_none() && self.clocks.is_empty() && self.batch.is_confirmed()
+        self.next_store_key.is_none() && self.unsent_clocks.is_empty() && self.batch.is_confirmed()
     }
 
     /// The epoch in which the stage began, once this node has done its part.
     pub(super) fn stage_done(&self) -> Option<Epoch> {
-        self.is_done().then_some(self.since)
+        self.is_done().then_some(self.stage_epoch)
     }
 
     /// Sends the next batch, or the current one again if it has stayed unconfirmed for too long.
@@ -235,7 +235,7 @@ impl HandOff {
         }
 
         let rate = env.settings.get(Setting::MoveBytesPerSecond);
-        if let Some(wait) = self.throttle.wait(env.now.mono, rate) {
+        if let Some(wait) = self.throttle.time_to_wait(env.now.mono, rate) {
             self.next_send_at = env.now.mono + wait;
             return;
         }
@@ -243,9 +243,9 @@ impl HandOff {
         // The last batch is confirmed, so prepare the next one: objects while there are any, and then clocks.
         if self.batch.is_confirmed() {
             self.batch = Batch { correlation: replica.new_correlation(), ..Batch::default() };
-            // `prepare_objects` puts a cursor back, unless it has reached the end of the store.
-            match self.cursor.take() {
-                Some(cursor) => self.prepare_objects(env, replica, cursor),
+            // `prepare_objects` sets the next key again, unless it has reached the end of the store.
+            match self.next_store_key.take() {
+                Some(next_store_key) => self.prepare_objects(env, replica, next_store_key),
                 None => self.prepare_clock(env, replica),
             }
 
@@ -284,8 +284,8 @@ impl HandOff {
         }
     }
 
-    /// Makes the objects from the cursor on the current batch, for the new owners that may lack them.
-    fn prepare_objects(&mut self, env: &mut Env<'_>, replica: &Replica, cursor: Vec<u8>) {
+    /// Fills the current batch with the objects from `next_store_key` on, for the new owners that may lack them.
+    fn prepare_objects(&mut self, env: &mut Env<'_>, replica: &Replica, next_store_key: Vec<u8>) {
         // `step_size` lowers each limit if this batch has had to wait for the disk many times.
         let objects_max = self.waits.step_size(env.settings.limit(BATCH_OBJECTS));
         let scan_budget = self.waits.step_size(env.settings.limit(PASSED_MAX));
@@ -294,21 +294,21 @@ impl HandOff {
         let end = object_key(PartitionId(env.layout.ring.partitions()), &[]);
 
         let read = env.store.attempt(&mut self.waits, &*env.disk, |store, disk| {
-            let scan = store.scan(&cursor, Some(&end), Direction::Forward);
+            let scan = store.scan(&next_store_key, Some(&end), Direction::Forward);
             let objects = Objects::new(scan, OnDamage::Fail);
             let receivers_of = |partition| receivers(env.layout, replica.id(), partition);
             NextObjects::read(objects, disk, objects_max, scan_budget, receivers_of)
         });
-        let NextObjects { by_owner, bytes, depends_on, next } = match read {
+        let NextObjects { by_receiver, bytes, depends_on, next } = match read {
             Poll::Ready(Ok(read)) => read,
             Poll::Pending => {
-                self.cursor = Some(cursor);
+                self.next_store_key = Some(next_store_key);
                 return;
             }
             Poll::Ready(Err(damage)) => {
                 // Objects may be missing from here on. The hand-off continues when they can be read again.
                 env.out.read_fault(&damage);
-                self.cursor = Some(cursor);
+                self.next_store_key = Some(next_store_key);
                 self.batch.read_failed = true;
                 return;
             }
@@ -317,41 +317,44 @@ impl HandOff {
         self.throttle.record(bytes, env.now.mono, env.settings.get(Setting::MoveBytesPerSecond));
         self.batch.bytes = bytes;
         self.depends_on = self.depends_on.max(depends_on);
-        self.cursor = next;
+        self.next_store_key = next;
 
-        for (owner, objects) in by_owner {
+        for (owner, objects) in by_receiver {
             let message = EventualMessage::HandOff {
                 correlation: self.batch.correlation,
-                epoch: self.since,
+                epoch: self.stage_epoch,
                 objects,
             };
             self.batch.awaited.insert(owner, message);
         }
     }
 
-    /// Makes the next partition clock the current batch, together with the next page of that partition's keys.
+    /// Fills the current batch with the next partition clock, and the next page of that partition's keys.
     fn prepare_clock(&mut self, env: &mut Env<'_>, replica: &Replica) {
-        let Some(UnsentClock { partition, seen, next_key }) = self.clocks.pop() else { return };
+        let Some(UnsentClock { partition, seen, next_key }) = self.unsent_clocks.pop() else {
+            return;
+        };
         let receivers = receivers(env.layout, replica.id(), partition);
         // A node that loses objects discards its clock, so the present clock may not include the one from the start of
         // the stage. That one must not be sent then: the lost objects would look deleted.
-        if receivers.is_empty() || !replica.seen(partition).includes(&seen) {
+        if receivers.is_empty() || !replica.full_clock(partition).includes(&seen) {
             return;
         }
 
         let covered = Covered::all_from(next_key);
         let limit = self.waits.step_size(env.settings.limit(BATCH_OBJECTS));
         let page = replica.read_range(env, partition, &covered, limit, &mut self.waits);
+        let read_failed = matches!(page, Poll::Ready(None));
         let Poll::Ready(Some(Page { objects, next: end })) = page else {
             // The read waits for the disk, or has failed. Either way, it is tried again.
-            self.clocks.push(UnsentClock { partition, seen, next_key: covered.start });
-            self.batch.read_failed = page.is_ready(); // A read that is ready, but has no page, has failed.
+            self.unsent_clocks.push(UnsentClock { partition, seen, next_key: covered.start });
+            self.batch.read_failed = read_failed;
             return;
         };
 
         // If the partition has more keys, the same clock is sent again with the next page.
         if let Some(next_key) = end.clone() {
-            self.clocks.push(UnsentClock { partition, seen: seen.clone(), next_key });
+            self.unsent_clocks.push(UnsentClock { partition, seen: seen.clone(), next_key });
         }
 
         // The list may show any write so far, so the whole log must be durable before it leaves.
@@ -361,13 +364,13 @@ impl HandOff {
         let covers = Some(Covered { end, ..covered });
         let versions =
             Versions { correlation: self.batch.correlation, partition, seen, objects, covers };
-        let message = EventualMessage::HandOffClock { epoch: self.since, versions };
+        let message = EventualMessage::HandOffClock { epoch: self.stage_epoch, versions };
         self.batch.awaited.extend(receivers.into_iter().map(|owner| (owner, message.clone())));
     }
 
     /// Sends the current batch to the owners that have not confirmed it, and plans the next attempt.
     fn send_batch(&mut self, env: &mut Env<'_>) {
-        self.next_send_at = env.now.mono + self.batch.pause();
+        self.next_send_at = env.now.mono + self.batch.wait_after_sending();
 
         for (&node, message) in &self.batch.awaited {
             if !self.confirmed_objects.contains_key(&node) {
@@ -384,7 +387,7 @@ impl HandOff {
 /// Whether there is a clock to hand over. A clock with only this node's own writes counts, too: without it, the new
 /// owners could never remove the tombstones that name those writes.
 fn has_clock(replica: &Replica, partition: PartitionId) -> bool {
-    !replica.seen(partition).is_empty()
+    !replica.full_clock(partition).is_empty()
 }
 
 /// The nodes that get this node's copy of a partition: all other owners, or nobody if nothing changes for the
@@ -397,7 +400,10 @@ fn receivers(layout: &Layout, me: NodeId, partition: PartitionId) -> Vec<NodeId>
     let is_in_place = layout.old_owners(partition).is_none()
         && owners.contains(&me)
         && !layout.may_lack_keys(partition);
-    owners.retain(|owner| !is_in_place && *owner != me);
+    if is_in_place {
+        return Vec::new();
+    }
+    owners.retain(|owner| *owner != me);
     owners
 }
 

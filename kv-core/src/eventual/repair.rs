@@ -92,7 +92,8 @@ impl Repairs {
         coordinator.hints.give_up_if_late(now);
         self.recoveries.give_up_if_late(now);
 
-        if self.schedule.take_round(now, round_interval(env)) {
+        let is_round_due = self.schedule.take_due_round(now, round_interval(env));
+        if is_round_due {
             self.run_round(env, replica, &mut coordinator.hints, is_handing_off);
         }
 
@@ -100,10 +101,11 @@ impl Repairs {
         // later, and only a difference that remains is repaired.
         self.comparisons.recheck_differences(env, replica);
 
-        if self.schedule.take_step(now) {
+        let is_step_due = self.schedule.take_due_step(now);
+        if is_step_due {
             self.run_step(env, replica, coordinator, is_handing_off);
         }
-        self.plan_step(env, replica, &coordinator.hints);
+        self.plan_step_if_needed(env, replica, &coordinator.hints);
     }
 
     /// Looks for work of each kind. The steps that follow do most of it.
@@ -146,7 +148,7 @@ impl Repairs {
         replica.build_trees(env, &mut |damaged| self.recoveries.add(damaged));
 
         if replica.traffic.is_within_rate_limit(env) {
-            self.list_versions(env, replica);
+            self.continue_listing(env, replica);
             coordinator.hints.deliver_next(env, replica);
         }
         self.recoveries.recover_next(env, replica);
@@ -215,13 +217,13 @@ impl Repairs {
             }
         }
 
-        self.plan_step(env, replica, &coordinator.hints);
+        self.plan_step_if_needed(env, replica, &coordinator.hints);
     }
 
     /// Handles a link that has come up. A recovery asks the peer again, because its request may have been lost. Copies
     /// are compared with the peer soon, because either side may have missed writes.
     pub(super) fn on_link_up(&mut self, env: &mut Env<'_>, replica: &mut Replica, peer: NodeId) {
-        self.recoveries.repeat(env, replica, |owner| *owner == peer);
+        self.recoveries.request_page_again(env, replica, |owner| *owner == peer);
         self.compare_soon_with(peer, env.now.mono + SETTLING_TIME);
     }
 
@@ -233,12 +235,12 @@ impl Repairs {
         hints: &mut Hints,
     ) {
         // A recovery asks all owners again, because they may now be other nodes.
-        self.recoveries.repeat(env, replica, |_| true);
+        self.recoveries.request_page_again(env, replica, |_| true);
         self.comparisons.forget_former_owners(env.layout, replica.id());
 
         // The rounds begin with the first layout in which this node is a member.
         self.schedule.start_rounds(env.now.mono + round_interval(env));
-        self.plan_step(env, replica, hints);
+        self.plan_step_if_needed(env, replica, hints);
 
         hints.follow_layout(env, replica);
     }
@@ -266,7 +268,7 @@ impl Repairs {
         view.owned_partitions = owned.len() as u64;
 
         for (partition, tree) in owned {
-            let live_keys = tree.live();
+            let live_keys = tree.live_keys();
             view.owned_keys += live_keys;
             view.tombstones += tree.tombstones().len() as u64;
             if live_keys > 0 && lacks_copy(layout, partition, reachable) {
@@ -274,7 +276,7 @@ impl Repairs {
             }
         }
         for (_, tree) in unowned {
-            view.unowned_keys += tree.live();
+            view.unowned_keys += tree.live_keys();
             view.tombstones += tree.tombstones().len() as u64;
         }
         view
@@ -283,7 +285,7 @@ impl Repairs {
     // Parts of rounds and steps
 
     /// Plans another step if any work is left.
-    fn plan_step(&mut self, env: &Env<'_>, replica: &Replica, hints: &Hints) {
+    fn plan_step_if_needed(&mut self, env: &Env<'_>, replica: &Replica, hints: &Hints) {
         let has_work = replica.trees().are_due()
             || self.comparisons.has_listings()
             || hints.are_due(env.peers.reachable())
@@ -297,7 +299,7 @@ impl Repairs {
 
     /// Makes the next round compare with this member, and lets that round begin no later than `at`.
     fn compare_soon_with(&mut self, peer: NodeId, at: Mono) {
-        if self.schedule.has_rounds() {
+        if self.schedule.have_rounds_begun() {
             self.schedule.begin_round_by(at);
             self.comparisons.set_next_member(peer);
         }
@@ -305,10 +307,9 @@ impl Repairs {
 
     /// Sends another owner the next piece of a list of this node's versions. The list covers the *buckets*, or leaves
     /// of a Merkle tree, in which the two nodes differ.
-    fn list_versions(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
-        // The result names the other owner if this piece has completed its list.
-        let completed_for = self.comparisons.list_versions(env, replica);
-        if let Some(peer) = completed_for {
+    fn continue_listing(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
+        let peer_with_complete_list = self.comparisons.continue_listing(env, replica);
+        if let Some(peer) = peer_with_complete_list {
             // Only a few partitions and buckets are compared at a time, so there may be more differences.
             let pause = Micros(round_interval(env).0 / FOLLOW_UPS_PER_INTERVAL);
             self.compare_soon_with(peer, env.now.mono + pause);

@@ -5,8 +5,8 @@
 //!
 //! - The [`merkle`] trees, with which owners compare partitions. This file builds them by reading the store.
 //! - The [`partition_clock`]s, which say which writes this node has *seen*. A write that it has seen but does not hold
-//!   was replaced or deleted. The *stored* clock has what the node has learned from other owners. [`Replica::seen`]
-//!   adds the node's own writes.
+//!   was replaced or deleted. The *stored* clock has what the node has learned from other owners.
+//!   [`Replica::full_clock`] adds the node's own writes.
 //! - The [`dot_counters`], which name this node's writes, and the [`watch_feed`], which lists the changed keys.
 //!
 //! The replica also [`answers`] the reads of other nodes, and keeps two things that several parts share: the
@@ -49,7 +49,7 @@ use crate::storage::{Store, Waits};
 
 /// The maximum number of objects to examine in one *step*. Long work, such as building a tree, is divided into steps,
 /// so that the node can handle other inputs in between.
-pub(super) const STEP_OBJECTS: Limit = Limit { usual: 512, lowest: 4 };
+pub(super) const OBJECTS_PER_STEP: Limit = Limit { usual: 512, lowest: 4 };
 
 /// The bytes that a step may read for each object that it may examine. With larger objects, the step ends early.
 const BYTES_PER_OBJECT: usize = 2 << 10;
@@ -66,14 +66,14 @@ pub(super) struct Page {
 pub(super) struct Replica {
     me: NodeId,
     /// The identity of the data folder. The actor in this node's dots is derived from it.
-    actor: Incarnation,
+    incarnation: Incarnation,
     counters: Counters,
     clocks: PartitionClocks,
     /// The writes that the clock of their partition does not cover yet, so that a tombstone or a long version vector
     /// must stay. The census (`repair/census.rs`) asks all members about them.
     uncovered: BTreeMap<PartitionId, Clock>,
     /// How often this node has lost objects since its start.
-    losses: u64,
+    loss_count: u64,
     trees: Trees,
     /// The disk reads that the building of trees waits for.
     build_waits: Waits,
@@ -86,24 +86,24 @@ pub(super) struct Replica {
 impl Replica {
     pub(super) fn new(
         me: NodeId,
-        actor: Incarnation,
+        incarnation: Incarnation,
         boot: BootCount,
         counters: Counters,
         clocks: PartitionClocks,
     ) -> Self {
         Self {
             me,
-            actor,
+            incarnation,
             counters,
             clocks,
             uncovered: BTreeMap::new(),
-            losses: 0,
-            trees: Trees::new(0),
+            loss_count: 0,
+            trees: Trees::without_partitions(),
             build_waits: Waits::default(),
-            feed: Feed::new(actor, boot),
+            feed: Feed::new(incarnation, boot),
             restores: Restores::default(),
             traffic: Traffic::default(),
-            last_correlation: correlation_base(actor, boot),
+            last_correlation: correlation_base(incarnation, boot),
         }
     }
 
@@ -131,9 +131,9 @@ impl Replica {
 
     /// Ends all watches and restores, and drops the trees, because this node is no longer a member.
     pub(super) fn leave(&mut self, out: &mut Outbox) {
-        self.feed.end_watches(out);
+        self.feed.fail_all_requests(out);
         self.restores = Restores::default();
-        self.trees = Trees::new(0);
+        self.trees = Trees::without_partitions();
     }
 }
 
@@ -165,47 +165,50 @@ impl Replica {
     pub(super) fn limit_to_used_counters(&self, partition: PartitionId, writes: &mut Clock) {
         let used = self.counters.used(partition);
         for (actor, _) in writes.clone().entries() {
-            if self.counters.is_own(partition, self.actor, actor) {
+            if self.counters.is_own(partition, self.incarnation, actor) {
                 writes.limit(actor, used);
             }
         }
     }
 
-    /// How often this node has lost objects since its start. If the number changes, an earlier result of `seen` may
-    /// cover writes that the node has lost.
-    pub(super) fn losses(&self) -> u64 {
-        self.losses
+    /// How often this node has lost objects since its start. If the number changes, an earlier result of `full_clock`
+    /// may cover writes that the node has lost.
+    pub(super) fn loss_count(&self) -> u64 {
+        self.loss_count
     }
 
     /// The full clock of a partition: the stored clock, and this node's own writes.
-    pub(super) fn seen(&self, partition: PartitionId) -> Clock {
-        let mut seen = self.stored_clock(partition).cloned().unwrap_or_default();
+    pub(super) fn full_clock(&self, partition: PartitionId) -> Clock {
+        let mut clock = self.stored_clock(partition).cloned().unwrap_or_default();
 
         // The counter is 0 if this node has written nothing here, or until `claim_own_writes` has found it safe.
         let counter = self.counters.claimed(partition);
         if counter > 0 {
-            let actor = self.counters.actor(partition, self.actor);
-            seen.advance(Dot { actor, counter }, Stamp::default());
+            let actor = self.counters.actor(partition, self.incarnation);
+            clock.advance(Dot { actor, counter }, Stamp::default());
         }
-        seen
+        clock
     }
 
-    /// Like [`Self::seen`], for objects that are sent to the owners. A node that is no owner leaves out its own writes.
-    /// The owners' clocks could never learn of those, so tombstones that name them would stay forever.
-    pub(super) fn seen_for_owners(&self, layout: &Layout, partition: PartitionId) -> Clock {
+    /// Like [`Self::full_clock`], for objects that are sent to the owners. A node that is no owner leaves out its own
+    /// writes. The owners' clocks could never learn of those, so tombstones that name them would stay forever.
+    pub(super) fn clock_for_owners(&self, layout: &Layout, partition: PartitionId) -> Clock {
         // The writers are the owners, and during a move also the previous owners.
         if layout.writers(partition).contains(&self.me) {
-            self.seen(partition)
+            self.full_clock(partition)
         } else {
             self.stored_clock(partition).cloned().unwrap_or_default()
         }
     }
 
-    /// Like [`Self::seen`], for the answer to a read, with the log position that must be durable before that answer
-    /// leaves. Empty if the partition has no stored clock: then no tombstone was removed, and the objects say enough.
-    pub(super) fn seen_for_reads(&self, partition: PartitionId) -> (Clock, LogPosition) {
+    /// Like [`Self::full_clock`], for the answer to a read, with the log position that must be durable before that
+    /// answer leaves. Empty if the partition has no stored clock: then no tombstone was removed, and the objects say
+    /// enough.
+    pub(super) fn clock_for_reads(&self, partition: PartitionId) -> (Clock, LogPosition) {
         match self.clocks.get(partition) {
-            Some((_, at)) => (self.seen(partition), at.max(self.counters.position(partition))),
+            Some((_, at)) => {
+                (self.full_clock(partition), at.max(self.counters.position(partition)))
+            }
             None => (Clock::default(), LogPosition::START),
         }
     }
@@ -215,23 +218,23 @@ impl Replica {
         object
             .clock()
             .entries()
-            .any(|(actor, _)| self.counters.is_own(partition, self.actor, actor))
+            .any(|(actor, _)| self.counters.is_own(partition, self.incarnation, actor))
     }
 
     /// Records that another owner has the same Merkle root. Both hold the same values, so this node adds `theirs`, the
     /// clock of that owner, to its own.
-    pub(super) fn note_equal(
+    pub(super) fn note_equal_root(
         &mut self,
         env: &mut Env<'_>,
         partition: PartitionId,
         owner: NodeId,
         theirs: &Clock,
     ) {
-        self.counters.note_equal(partition, owner);
+        self.counters.note_equal_root(partition, owner);
         self.learn_clock(env, partition, theirs);
     }
 
-    /// Lets [`Self::seen`] include this node's own writes, in the partitions where that has become safe.
+    /// Lets [`Self::full_clock`] include this node's own writes, in the partitions where that has become safe.
     ///
     /// After a start, the node may have lost writes of its own. If its clock covered such a write, the other owners
     /// would conclude that the write was replaced, and drop their copies. So the node waits until it has held the same
@@ -250,24 +253,29 @@ impl Replica {
     }
 
     /// Adds writes to the stored clock of a partition, because a census has shown that this node has seen them.
-    pub(super) fn cover(&mut self, env: &mut Env<'_>, partition: PartitionId, writes: &Clock) {
+    pub(super) fn add_to_stored_clock(
+        &mut self,
+        env: &mut Env<'_>,
+        partition: PartitionId,
+        writes: &Clock,
+    ) {
         if self.stored_clock_includes(partition, writes) {
             return;
         }
 
-        let mut seen = self.seen(partition);
-        seen.merge(writes);
+        let mut clock = self.full_clock(partition);
+        clock.merge(writes);
         // If the disk is full, a later census does this.
-        let _ = self.write_with_clock(env, Changes::default(), partition, ClockChange::set(seen));
+        let _ = self.write_with_clock(env, Changes::default(), partition, ClockChange::set(clock));
     }
 
     /// Adds another owner's clock to the stored clock of a partition.
     fn learn_clock(&mut self, env: &mut Env<'_>, partition: PartitionId, theirs: &Clock) {
-        let mut seen = self.seen(partition);
-        let has_learned = seen.merge(theirs);
+        let mut clock = self.full_clock(partition);
+        let has_learned = clock.merge(theirs);
         if has_learned {
             // If the disk is full, the node learns this later.
-            let clock_change = ClockChange::set(seen);
+            let clock_change = ClockChange::set(clock);
             let _ = self.write_with_clock(env, Changes::default(), partition, clock_change);
         }
     }
@@ -327,7 +335,7 @@ impl Replica {
         on_damage: &mut dyn FnMut(PartitionId),
     ) {
         let partitions = self.trees.partitions();
-        let mut objects_left = env.settings.limit(STEP_OBJECTS);
+        let mut objects_left = env.settings.limit(OBJECTS_PER_STEP);
         while objects_left > 0
             && let Some(mut building) = self.trees.next_to_build()
         {

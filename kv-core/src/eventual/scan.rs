@@ -26,7 +26,7 @@ use bytes::Bytes;
 use super::coordinator::plan::check_nodes;
 use super::merge_copies::{ReplicaCopy, merge_all, record_of};
 use super::replica::Replica;
-use super::replica::answers::{PART_BYTES, Partitions, bytes_of};
+use super::replica::answers::{PART_BYTES, Partitions, reply_bytes_of};
 use super::{Env, Outcome};
 use crate::io::outbox::Outbox;
 use crate::model::error::{Invalid, QuorumOption, RequestError, Unavailable};
@@ -48,11 +48,11 @@ use crate::storage::Waits;
 const SCANS_MAX: usize = 100;
 
 /// The maximum number of records in a page.
-const LIMIT_MAX: u32 = 10_000;
+const PAGE_RECORDS_MAX: u32 = 10_000;
 
 /// How many partitions the first round of a page covers. It is few, so that a page of a large keyspace reads little
 /// more than it returns.
-const FIRST_PARTITIONS: u16 = 4;
+const FIRST_ROUND_PARTITIONS: u16 = 4;
 
 /// Each further round covers this many times as many partitions.
 const PARTITIONS_GROWTH: u16 = 4;
@@ -65,9 +65,9 @@ const PAUSE_FOR_REPAIR: Micros = Micros::from_millis(100);
 pub(super) struct Scans {
     open: InFlight<Scan>,
     /// A hash of the *placement*: the fields of the layout that say who holds what. Many new layouts leave it the same.
-    placement: u64,
+    placement_hash: u64,
     /// The first epoch in which this node has seen the current placement.
-    placed_since: Epoch,
+    placement_since: Epoch,
 }
 
 /// A page that this node is collecting for a client.
@@ -86,11 +86,11 @@ struct Scan {
     available: BTreeSet<NodeId>,
     /// A member that could not read its part of this range, to be named if the scan times out. Cleared when that member
     /// answers for its own partitions, or when a round is merged.
-    damaged: Option<NodeId>,
+    damaged_member: Option<NodeId>,
     answers: BTreeMap<NodeId, ScanPart>,
     /// In a complete scan, the answers to the first of the two requests: what members hold of this range without owning
     /// it.
-    unowned: Option<BTreeMap<NodeId, ScanPart>>,
+    unowned_answers: Option<BTreeMap<NodeId, ScanPart>>,
     /// Whether any round of this page has got all its answers so far.
     has_ended_round: bool,
     /// The last key that was looked at, which may be a deleted one. The next page continues after it.
@@ -99,9 +99,9 @@ struct Scan {
     records: Vec<Record>,
     bytes: usize,
     /// The position up to which this node's log must be durable before the page may leave.
-    after: LogPosition,
+    depends_on: LogPosition,
     /// When to begin the next round. `None` while answers are awaited.
-    next_round: Option<Mono>,
+    next_round_at: Option<Mono>,
     /// The disk reads that this node's own part of the current round waits for.
     waits: Waits,
 }
@@ -135,7 +135,7 @@ impl OpenRequest for Scan {
 
 impl Scan {
     fn next_deadline(&self) -> Mono {
-        self.next_round.map_or(self.deadline, |at| at.min(self.deadline))
+        self.next_round_at.map_or(self.deadline, |at| at.min(self.deadline))
     }
 
     /// Whose answers count for a partition, and how many of them this scan needs.
@@ -186,15 +186,15 @@ impl Scan {
 
     fn note_answer(&mut self, node: NodeId, part: ScanPart) {
         // A damaged member may well read what it does not own. Only an answer about its own partitions shows a repair.
-        if self.damaged == Some(node) && !self.range.unowned {
-            self.damaged = None;
+        if self.damaged_member == Some(node) && !self.range.unowned {
+            self.damaged_member = None;
         }
         self.answers.insert(node, part);
     }
 
     fn note_damaged(&mut self, node: NodeId) {
         self.available.remove(&node);
-        self.damaged = Some(node);
+        self.damaged_member = Some(node);
     }
 
     /// The error for a scan that has timed out. It names a member that is damaged or has never answered. A member that
@@ -202,14 +202,14 @@ impl Scan {
     fn timeout_error(&self, layout: &Layout) -> Unavailable {
         let awaits_first_answers = !self.has_ended_round && self.awaits_answers();
         let is_silent = |node: &NodeId| awaits_first_answers && !self.answers.contains_key(node);
-        self.missing_member_error(layout, |node| self.damaged == Some(*node))
+        self.missing_member_error(layout, |node| self.damaged_member == Some(*node))
             .or_else(|| self.missing_member_error(layout, is_silent))
             .unwrap_or(Unavailable::ScanTimeout)
     }
 
-    /// Whether a round is under way. Otherwise, the scan pauses until `next_round`.
+    /// Whether a round is under way. Otherwise, the scan pauses until `next_round_at`.
     fn awaits_answers(&self) -> bool {
-        self.next_round.is_none()
+        self.next_round_at.is_none()
     }
 
     /// Whether this is a complete scan that is not local.
@@ -224,8 +224,8 @@ impl Scan {
 
     /// Merges the answers of this round into `records`. Returns where the next round begins.
     fn merge_round(&mut self, layout: &Layout, me: NodeId, now: Wall) -> Position {
-        let unowned = self.unowned.take().unwrap_or_default();
-        self.damaged = None;
+        let unowned = self.unowned_answers.take().unwrap_or_default();
+        self.damaged_member = None;
 
         // The round ends at the position that all answers have reached. If one node has stopped at `k` and another at
         // `p`, the copies from `k` on are incomplete. They are dropped, and the next round asks for them again.
@@ -235,21 +235,23 @@ impl Scan {
 
         // Group the copies by key. Also collect each node's partition clocks, which say what writes the node has seen.
         // If a node lacks a value whose write it has seen, the value was replaced or deleted. Otherwise, the node has
-        // missed it. `answers` keeps an empty part for each node, to show below which nodes have answered.
-        let mut found: BTreeMap<Position, BTreeMap<NodeId, Object>> = BTreeMap::new();
-        let mut seen: BTreeMap<(PartitionId, NodeId), Clock> = BTreeMap::new();
+        // missed it.
+        let mut copies_by_position: BTreeMap<Position, BTreeMap<NodeId, Object>> = BTreeMap::new();
+        let mut clocks: BTreeMap<(PartitionId, NodeId), Clock> = BTreeMap::new();
         for (node, part) in unowned.into_iter().chain(mem::take(&mut self.answers)) {
             for (position, object) in part.objects {
                 if self.range.start <= position && position < end {
-                    found.entry(position).or_default().insert(node, object);
+                    copies_by_position.entry(position).or_default().insert(node, object);
                 }
             }
-            seen.extend(part.seen.into_iter().map(|(partition, clock)| ((partition, node), clock)));
+            clocks
+                .extend(part.seen.into_iter().map(|(partition, clock)| ((partition, node), clock)));
+            // An empty part remains, to show that the node has answered.
             self.answers.insert(node, ScanPart::default());
         }
 
         // Merge the copies of each key, as a read does.
-        for (position, mut objects) in found {
+        for (position, mut objects) in copies_by_position {
             if self.is_full() {
                 return position;
             }
@@ -258,7 +260,7 @@ impl Scan {
             readers.retain(|node| self.answers.contains_key(node));
             let copies = readers.iter().map(|node| ReplicaCopy {
                 object: objects.remove(node),
-                seen: seen.get(&(position.partition, *node)).cloned().unwrap_or_default(),
+                seen: clocks.get(&(position.partition, *node)).cloned().unwrap_or_default(),
             });
             let copies: Vec<ReplicaCopy> = copies.collect();
             let record = record_of(position.key, &merge_all(copies.iter()), now);
@@ -270,9 +272,13 @@ impl Scan {
             }
         }
 
-        // A node limits how many removed keys it skips for one part. If it stops after skipping `cart`, it reports the
-        // position `cart\0`. `cart` then counts as examined, so that even a page without records makes progress.
-        //
+        self.note_skipped_key(layout, &end);
+        end
+    }
+
+    /// Lets even a page without records make progress. A node limits how many removed keys it skips for one part. If it
+    /// stops after skipping `cart`, the round ends at the position `cart\0`, and `cart` counts as examined.
+    fn note_skipped_key(&mut self, layout: &Layout, end: &Position) {
         // The client's next request has only that key, and derives the partition from it. So the key is used only if it
         // belongs to the partition in which the round ended.
         if let Some(skipped) = end.key.strip_suffix(&[0])
@@ -281,21 +287,20 @@ impl Scan {
         {
             self.last_examined = Some(Bytes::copy_from_slice(skipped));
         }
-        end
     }
 
     /// Sets the range of the round that begins at `next`, in a ring with this many partitions.
     fn advance_range(&mut self, next: Position, all_partitions: u16) {
-        let covered = self.range.end - self.range.start.partition.0;
+        let previous_count = self.range.end - self.range.start.partition.0;
         let has_finished_range = next.partition.0 == self.range.end;
         let partitions = if !has_finished_range {
             // The parts were full before the end of the range, so as many partitions are enough again.
-            covered
+            previous_count
         } else if self.last_examined.is_none() {
             // No key was found so far, so the keyspace is sparse. Ask for all the rest at once.
             all_partitions
         } else {
-            covered.saturating_mul(PARTITIONS_GROWTH)
+            previous_count.saturating_mul(PARTITIONS_GROWTH)
         };
 
         self.range.end = next.partition.0.saturating_add(partitions);
@@ -340,7 +345,7 @@ impl Scans {
         };
 
         let range = ScanRange {
-            end: start.partition.0.saturating_add(FIRST_PARTITIONS),
+            end: start.partition.0.saturating_add(FIRST_ROUND_PARTITIONS),
             start,
             prefix: request.prefix.clone(),
             limit: request.limit,
@@ -358,15 +363,15 @@ impl Scans {
             request,
             range,
             available: BTreeSet::new(),
-            damaged: None,
+            damaged_member: None,
             answers: BTreeMap::new(),
-            unowned: None,
+            unowned_answers: None,
             has_ended_round: false,
             last_examined: None,
             records: Vec::new(),
             bytes: 0,
-            after: LogPosition::START,
-            next_round: None,
+            depends_on: LogPosition::START,
+            next_round_at: None,
             waits: Waits::default(),
         };
         self.begin_round(env, replica, scan);
@@ -377,9 +382,9 @@ impl Scans {
         if self.open.len() >= SCANS_MAX {
             return Err(RequestError::Busy);
         }
-        if !(1..=LIMIT_MAX).contains(&request.limit) {
+        if !(1..=PAGE_RECORDS_MAX).contains(&request.limit) {
             let limit = request.limit;
-            return Err(Invalid::PageLimit { limit, max: LIMIT_MAX }.into());
+            return Err(Invalid::PageLimit { limit, max: PAGE_RECORDS_MAX }.into());
         }
         match request.read_quorum {
             None => Ok(env.settings.get(Setting::ReadQuorum)),
@@ -391,11 +396,11 @@ impl Scans {
     fn begin_round(&mut self, env: &mut Env<'_>, replica: &mut Replica, mut scan: Scan) {
         scan.range.end = scan.range.end.min(env.layout.ring.partitions());
         scan.answers.clear();
-        scan.next_round = None;
+        scan.next_round_at = None;
         scan.waits = Waits::default();
         scan.available = env.peers.reachable().clone();
         // A complete scan asks first for what the members do not own.
-        scan.range.unowned = scan.needs_all_members() && scan.unowned.is_none();
+        scan.range.unowned = scan.needs_all_members() && scan.unowned_answers.is_none();
 
         // Give up at once if the round cannot get enough answers.
         let is_unreachable = |node: &NodeId| !env.peers.reachable().contains(node);
@@ -453,11 +458,11 @@ impl Scans {
             Poll::Pending => {}
             Poll::Ready(Ok((part, at))) => {
                 if let Some(reply_limit) = scan.range.reply_limit
-                    && let Err(cause) = reply_limit.check(bytes_of(&part))
+                    && let Err(cause) = reply_limit.check(reply_bytes_of(&part))
                 {
-                    return end_too_large(env, &scan, cause);
+                    return refuse_as_too_large(env, &scan, cause);
                 }
-                scan.after = scan.after.max(at);
+                scan.depends_on = scan.depends_on.max(at);
                 scan.note_answer(replica.id(), part);
             }
             Poll::Ready(Err(damage)) => {
@@ -502,7 +507,7 @@ impl Scans {
             Ok(part) => scan.note_answer(from, part),
             Err(Refusal::Unreadable) => scan.note_damaged(from),
             Err(Refusal::ReplyTooLarge(bytes)) => {
-                end_too_large(env, scan, Unavailable::ReplyTooLarge { bytes });
+                refuse_as_too_large(env, scan, Unavailable::ReplyTooLarge { bytes });
                 self.open.remove(&correlation);
                 return;
             }
@@ -530,7 +535,7 @@ impl Scans {
                 scan.has_quorums(env.layout, me, |node| scan.available.contains(node));
             if !may_get_quorums {
                 // The round needs a member whose copy is damaged. Repeat it after a pause.
-                scan.next_round = Some(env.now.mono + PAUSE_FOR_REPAIR);
+                scan.next_round_at = Some(env.now.mono + PAUSE_FOR_REPAIR);
             }
             return;
         }
@@ -552,7 +557,7 @@ impl Scans {
 
         // A complete scan now asks for the same range again, for what the members own.
         if scan.range.unowned {
-            scan.unowned = Some(mem::take(&mut scan.answers));
+            scan.unowned_answers = Some(mem::take(&mut scan.answers));
             return self.begin_round(env, replica, scan);
         }
 
@@ -561,7 +566,7 @@ impl Scans {
         if let Some(reply_limit) = scan.range.reply_limit
             && let Err(cause) = reply_limit.check(scan.bytes as u64)
         {
-            return end_too_large(env, &scan, cause);
+            return refuse_as_too_large(env, &scan, cause);
         }
 
         let partitions = env.layout.ring.partitions();
@@ -576,7 +581,7 @@ impl Scans {
 
         scan.advance_range(next, partitions);
         // The next round begins with a timer, so that a long scan does not hold up other work.
-        scan.next_round = Some(env.now.mono);
+        scan.next_round_at = Some(env.now.mono);
         self.open.insert(correlation, scan);
     }
 
@@ -607,14 +612,14 @@ impl Scans {
     /// so far stay valid.
     pub(super) fn follow_layout(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
         let Layout { cluster, members, ring_epoch, replicas, moving, .. } = env.layout;
-        let placement = hash::of_value(&(
+        let placement_hash = hash::of_value(&(
             cluster,
             members,
             ring_epoch,
             replicas,
             moving.as_ref().map(|moving| moving.since),
         ));
-        if self.placement == placement {
+        if self.placement_hash == placement_hash {
             // The others may have refused the requests that were sent under the earlier layout.
             for &node in members.keys() {
                 if node != replica.id() {
@@ -624,10 +629,10 @@ impl Scans {
             return;
         }
 
-        self.placement = placement;
-        self.placed_since = env.layout.epoch;
+        self.placement_hash = placement_hash;
+        self.placement_since = env.layout.epoch;
         for mut scan in self.open.take_all() {
-            scan.unowned = None;
+            scan.unowned_answers = None;
             self.begin_round(env, replica, scan);
         }
     }
@@ -638,7 +643,7 @@ impl Scans {
     /// Each change of the cluster's users begins a new epoch. Without this exception, frequent changes could keep a
     /// member with a slow disk from ever answering.
     pub(super) fn effective_epoch(&self, asked_in: Epoch, layout: &Layout) -> Epoch {
-        let is_same_placement = self.placed_since <= asked_in;
+        let is_same_placement = self.placement_since <= asked_in;
         if is_same_placement { asked_in.max(layout.epoch) } else { asked_in }
     }
 
@@ -656,7 +661,7 @@ impl Scans {
     pub(super) fn leave(&mut self, out: &mut Outbox) {
         for scan in self.open.take_all() {
             if let Origin::Client(id) = scan.origin {
-                out.reply(id, scan.after, Err(Unavailable::Removed.into()));
+                out.reply(id, scan.depends_on, Err(Unavailable::Removed.into()));
             }
         }
     }
@@ -671,12 +676,12 @@ fn ask(env: &mut Env<'_>, node: NodeId, correlation: CorrelationId, range: &Scan
 /// Answers the client once everything that the scan has read is durable.
 fn answer(env: &mut Env<'_>, scan: &Scan, result: Outcome) {
     // If the disk hangs, the client gets an error soon after the scan's deadline.
-    scan.origin.limit_wait(env.out, scan.after, scan.deadline, env.settings);
-    Answer::Eventual(result).send_after(env.out, scan.origin, None, scan.after);
+    scan.origin.limit_wait(env.out, scan.depends_on, scan.deadline, env.settings);
+    Answer::Eventual(result).send_after(env.out, scan.origin, None, scan.depends_on);
 }
 
 /// Tells the client to ask again with a higher reply limit.
-fn end_too_large(env: &mut Env<'_>, scan: &Scan, cause: Unavailable) {
+fn refuse_as_too_large(env: &mut Env<'_>, scan: &Scan, cause: Unavailable) {
     Answer::Eventual(Err(cause.into())).send(env.out, scan.origin);
 }
 

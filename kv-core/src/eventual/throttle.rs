@@ -6,7 +6,7 @@
 
 use crate::model::time::{Micros, Mono};
 
-/// The longest wait. The caller then calls `Throttle::wait` again, and so notices a rate that has been raised.
+/// The longest wait. The caller then calls `Throttle::time_to_wait` again, and so notices a rate that has been raised.
 const WAIT_MAX: Micros = Micros(MICROS_PER_SECOND);
 
 const MICROS_PER_SECOND: u64 = 1_000_000;
@@ -14,21 +14,22 @@ const MICROS_PER_SECOND: u64 = 1_000_000;
 /// The recent traffic of one kind of work.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Throttle {
-    /// The bytes that had not drained at `since`.
-    level: u64,
-    since: Mono,
+    /// The bytes that had not drained at `measured_at`.
+    backlog_bytes: u64,
+    measured_at: Mono,
 }
 
 impl Throttle {
-    /// Records traffic. `rate` is in bytes per second.
-    pub(super) fn record(&mut self, bytes: u64, now: Mono, rate: u64) {
-        self.level = self.level_at(now, rate) + bytes;
-        self.since = now;
+    /// Records traffic.
+    pub(super) fn record(&mut self, bytes: u64, now: Mono, bytes_per_second: u64) {
+        self.backlog_bytes = self.backlog_at(now, bytes_per_second) + bytes;
+        self.measured_at = now;
     }
 
     /// How long the background work must wait before it calls this again, or `None` if it may continue now.
-    pub(super) fn wait(&self, now: Mono, rate: u64) -> Option<Micros> {
-        let micros = self.level_at(now, rate).saturating_mul(MICROS_PER_SECOND) / rate.max(1);
+    pub(super) fn time_to_wait(&self, now: Mono, bytes_per_second: u64) -> Option<Micros> {
+        let micros = self.backlog_at(now, bytes_per_second).saturating_mul(MICROS_PER_SECOND)
+            / bytes_per_second.max(1);
         if micros == 0 {
             return None;
         }
@@ -36,8 +37,9 @@ impl Throttle {
     }
 
     /// The bytes that are still in the bucket.
-    fn level_at(&self, now: Mono, rate: u64) -> u64 {
-        let drained = (now - self.since).0.saturating_mul(rate) / MICROS_PER_SECOND;
-        self.level.saturating_sub(drained)
+    fn backlog_at(&self, now: Mono, bytes_per_second: u64) -> u64 {
+        let drained =
+            (now - self.measured_at).0.saturating_mul(bytes_per_second) / MICROS_PER_SECOND;
+        self.backlog_bytes.saturating_sub(drained)
     }
 }

@@ -54,8 +54,8 @@ impl<W> Admission<W> {
     /// Returns `None` unless that exceeds [`REPLY_LIMIT_MIN`].
     #[must_use]
     pub fn guess(&self, gate: Gate) -> Option<ReplyLimit> {
-        let last_reply = self.windows.get(&gate)?.last_reply();
-        let limit = u32::try_from(last_reply / 8 * 9).ok()?;
+        let last_reply_bytes = self.windows.get(&gate)?.last_reply_bytes();
+        let limit = u32::try_from(last_reply_bytes / 8 * 9).ok()?;
         if limit > REPLY_LIMIT_MIN.0 { Some(ReplyLimit(limit)) } else { None }
     }
 
@@ -78,7 +78,7 @@ impl<W> Admission<W> {
     /// How long a request that has just been queued may wait.
     #[must_use]
     pub fn wait(&self, ticket: &Ticket) -> Micros {
-        self.windows.get(&ticket.gate).map_or(ticket.wait, |window| window.wait(ticket))
+        self.windows.get(&ticket.gate).map_or(ticket.wait, |window| window.allowed_wait(ticket))
     }
 
     /// Removes the request whose waiter passes `is_withdrawn` from its client's queue. That may unblock others, so this

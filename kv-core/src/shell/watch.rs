@@ -38,6 +38,9 @@ use crate::model::time::{Micros, Mono};
 /// The pause before a request that has failed is repeated.
 const RETRY_PAUSE: Micros = Micros::from_millis(100);
 
+/// For a request that is sent, or answered, without a pause.
+const NO_DELAY: Micros = Micros(0);
+
 /// How a request has ended.
 pub type Answer = Result<Reply, RequestError>;
 
@@ -115,9 +118,9 @@ impl Slot {
 
 /// What the watch of a whole keyspace reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Event<C> {
+pub enum Event<Change> {
     /// Keys have changed.
-    Changed(C),
+    Changed(Change),
     /// The first event, which says that the watch has begun, or a sign of life. The position may have advanced.
     Progress,
 }

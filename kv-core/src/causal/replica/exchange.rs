@@ -6,14 +6,15 @@
 //!   all members at the start of a *generation*, that is, after each change of the shards. This file has both sides of
 //!   a copy.
 //!
-//! [`Broadcast`](super::Broadcast) and [`Copies`](super::Copies) decide what comes next. The steps here use the store.
+//! [`Broadcast`](super::Broadcast) and [`Copies`](super::Copies) decide what comes next. The methods here use the
+//! store.
 //!
 //! `claims` is the stored record of the writes that this node has *seen*, and of the partitions that it *serves*. Its
 //! *floor* is the first generation of which it may lack writes. A generation has *settled* once all replicas have ended
 //! their copies.
 //!
-//! Most steps do not wait for the disk. If one needs bytes that are not in memory, it starts to fetch them, notes that
-//! read in its parameter `waits`, and returns. The step is run again later.
+//! Most methods do not wait for the disk. If one needs bytes that are not in memory, it starts to fetch them, notes
+//! that read in its parameter `waits`, and returns. It is called again later.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -25,9 +26,9 @@ use bytes::Bytes;
 
 use super::Replica;
 use crate::causal::broadcast::Deliverable;
-use crate::causal::delivery::STEP_WRITES;
+use crate::causal::delivery::WRITES_PER_STEP;
 use crate::causal::partition_transfer::{Page, PageId, is_before};
-use crate::causal::stored::OnDamage;
+use crate::causal::stored::{OnDamage, Walk};
 use crate::causal::{Env, send, stored};
 use crate::format::causal::State;
 use crate::model::causality::{Actor, Seen, Vector, partition_of};
@@ -83,7 +84,7 @@ impl Replica {
         while let Some(Deliverable { updates, state }) =
             self.delivery.next_step(env, &self.broadcast, self.claims.state())
         {
-            match self.merge(env, &updates, state) {
+            match self.store_newer(env, &updates, state) {
                 Ok(()) => {}
                 Err(RequestError::Full) => return self.store_deletes_early(env),
                 Err(_) => return,
@@ -103,14 +104,14 @@ impl Replica {
             })
             .cloned()
             .collect();
-        // The state stays as it is, so the deletes do not count as seen yet. They remain held, even if this fails.
-        let _ = self.merge(env, &deletes, self.claims.state().clone());
+        // The deletes remain held, so a failure loses nothing.
+        let _ = self.store_early(env, &deletes);
     }
 
     /// Keeps the backlogs within their memory, by dropping applied writes and storing held ones early.
     pub(super) fn trim_backlogs(&mut self, env: &mut Env<'_>, waits: &mut Waits) {
         let bytes_max = env.settings.share(memory::BACKLOGS);
-        let keys_per_fetch = env.settings.limit(STEP_WRITES);
+        let keys_per_fetch = env.settings.limit(WRITES_PER_STEP);
 
         // Storing a write needs the old value of its key. If that is not in memory, the closure starts to fetch it,
         // along with the keys of the next writes, and returns true. The backlog then stays as it is for now.
@@ -121,19 +122,29 @@ impl Replica {
             needs_disk && env.store.prefetch(keys, waits, &*env.disk).is_some()
         });
 
-        // As above, the unchanged state keeps these writes from counting as seen. If they cannot be stored, the
-        // backlogs must not remember them as stored.
-        if !early.is_empty() && self.merge(env, &early, self.claims.state().clone()).is_err() {
+        if early.is_empty() {
+            return;
+        }
+        let is_stored = self.store_early(env, &early).is_ok();
+        if !is_stored {
             self.broadcast.forget_early();
         }
+    }
+
+    /// Stores held writes before their causes. The state stays as it is, so they do not count as seen yet.
+    fn store_early(
+        &mut self,
+        env: &mut Env<'_>,
+        updates: &[Arc<Update>],
+    ) -> Result<(), RequestError> {
+        self.store_newer(env, updates, self.claims.state().clone())
     }
 
     // Copies
 
     /// Begins to copy this node's partitions from a member, unless it already does.
     pub(crate) fn copy_from(&mut self, env: &mut Env<'_>, source: NodeId) {
-        let is_replica = self.claims.actor().is_some();
-        if is_replica && !self.copies.is_running_from(source) {
+        if self.claims.is_replica() && !self.copies.is_running_from(source) {
             let correlation = self.new_correlation();
             let start = Cursor::at(self.claims.span().start);
             self.copies.begin(source, correlation, start, self.claims.state().serving);
@@ -168,7 +179,7 @@ impl Replica {
         // may then have raised its floor without getting this node's writes. So the page leaves out only those writes
         // that the replica may have deleted. `damaged` is the last generation in which this node was away like that.
         let was_outdated = env.layout.causal.settled <= self.claims.state().damaged;
-        let lacks = |Update { key, version }: &Update| {
+        let must_send = |Update { key, version }: &Update| {
             if was_outdated {
                 !theirs.may_have_deleted(key, version)
             } else {
@@ -176,7 +187,7 @@ impl Replica {
             }
         };
         let page = self.claims.attempt(env, waits, |reader| {
-            stored::page(reader, start, actor.span.end, OnDamage::Fail, &lacks)
+            stored::read_page(reader, start, actor.span.end, OnDamage::Fail, &must_send)
         });
         self.stop_if_damaged(env.now.mono);
 
@@ -200,8 +211,9 @@ impl Replica {
     ) -> bool {
         let PageId { peer: from, correlation } = id;
         let Page { mut updates, next } = page;
-        // `theirs` is what the source had at the first page. A page that the copy does not wait for is ignored.
-        let Some(theirs) = self.copies.on_page(env.now.mono, from, correlation, seen.clone())
+        // A page that the copy does not wait for is ignored.
+        let Some(seen_at_first_page) =
+            self.copies.on_page(env.now.mono, from, correlation, seen.clone())
         else {
             return false;
         };
@@ -217,9 +229,10 @@ impl Replica {
         let is_last = !self.claims.span().contains(next.partition);
         let mut state = self.claims.state().clone();
         if is_last {
-            state.seen.merge(&theirs, self.claims.span());
+            state.seen.merge(&seen_at_first_page, self.claims.span());
         }
-        if self.merge(env, &updates, state).is_err() {
+        let is_stored = self.store_newer(env, &updates, state).is_ok();
+        if !is_stored {
             return false; // The page is asked for again.
         }
 
@@ -230,7 +243,7 @@ impl Replica {
             self.apply_held(env);
         } else {
             let correlation = self.new_correlation();
-            self.copies.next_page(from, correlation, next, theirs);
+            self.copies.next_page(from, correlation, next, seen_at_first_page);
             self.copies.ask_for_pages(env, self.claims.state());
         }
         is_last
@@ -270,9 +283,9 @@ impl Replica {
 
         // Walk over this node's own writes in the range of the page.
         let listed: BTreeSet<&Bytes> = updates.iter().map(|update| &update.key).collect();
-        let step = self.claims.attempt(env, waits, |reader| {
+        let walked = self.claims.attempt(env, waits, |reader| {
             let mut batch = Batch::default();
-            let mut examined = 0;
+            let mut examined_bytes = 0;
             let next = stored::walk(reader, start, span.end, OnDamage::Fail, &mut |update| {
                 let Update { key, version } = &update;
                 let is_on_page = is_before(key, &end);
@@ -283,14 +296,13 @@ impl Replica {
                 if is_deleted {
                     batch.remove(stored::version_key(key));
                 }
-                examined += update.bytes();
-                // The walk goes on while this is true.
-                is_on_page && examined < reader.examined_bytes_max()
+                examined_bytes += update.bytes();
+                Walk::continue_if(is_on_page && examined_bytes < reader.examined_bytes_max())
             })?;
             Ok((batch, next))
         });
         self.stop_if_damaged(env.now.mono);
-        let Poll::Ready(Ok((batch, next))) = step else { return None };
+        let Poll::Ready(Ok((batch, next))) = walked else { return None };
 
         self.claims.commit_without_values(env, batch, self.claims.state().clone()).ok()?;
 
@@ -315,8 +327,11 @@ impl Replica {
             state.serving = actor.span;
         }
 
-        if state != *self.claims.state() && self.claims.commit(env, Batch::default(), state).is_ok()
-        {
+        if state == *self.claims.state() {
+            return;
+        }
+        let is_stored = self.claims.commit(env, Batch::default(), state).is_ok();
+        if is_stored {
             self.claims.note_progress();
         }
     }
@@ -334,19 +349,20 @@ impl Replica {
         // partition that it had in the settled generation. Another member has if it is still being refilled.
         let served_before =
             env.layout.causal.settled_span(self.claims.me()).intersection(actor.span);
-        let follows_loss = || {
+        let was_data_lost = || {
             let has_lost_own_data = served_before != served_before.intersection(state.serving);
             has_lost_own_data
                 || env.layout.members.keys().any(|node| env.layout.is_refilling(*node))
         };
-        let is_awaited = |source: &NodeId| env.peers.reachable().contains(source) || follows_loss();
+        let is_awaited =
+            |source: &NodeId| env.peers.reachable().contains(source) || was_data_lost();
         !self.copies.sources().any(is_awaited)
     }
 
     // Storing what either way has brought
 
     /// Stores those writes that are newer than what their keys hold, together with a new state.
-    fn merge(
+    fn store_newer(
         &mut self,
         env: &mut Env<'_>,
         updates: &[Arc<Update>],

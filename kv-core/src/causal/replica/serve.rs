@@ -19,7 +19,7 @@ use bytes::Bytes;
 
 use super::Replica;
 use crate::causal::state::value_bytes;
-use crate::causal::stored::{OnDamage, Reader};
+use crate::causal::stored::{OnDamage, Reader, Walk};
 use crate::causal::{Env, MESSAGE_BYTES, stored};
 use crate::model::causality::{Actor, CausalContext, Span, Version};
 use crate::model::error::{ReadFault, RequestError};
@@ -36,7 +36,7 @@ use crate::storage::{Batch, Waits};
 impl Replica {
     /// Whether this replica has a partition, and takes requests for it.
     pub(crate) fn serves(&self, partition: u16) -> bool {
-        self.claims.is_ready() && self.claims.state().serving.contains(partition)
+        self.claims.takes_part() && self.claims.state().serving.contains(partition)
     }
 
     /// Carries out a request. Returns the reply and the log position that it depends on, or `None` if the
@@ -58,7 +58,10 @@ impl Replica {
             {
                 Ok(None)
             }
-            CausalRequest::Scan(scan) => self.scan(env, scan, None, waits),
+            CausalRequest::Scan(scan) => {
+                let no_context = None;
+                self.scan(env, scan, no_context, waits)
+            }
             CausalRequest::ScanAfter(scan, context) => self.scan(env, scan, Some(context), waits),
             CausalRequest::Pin { coverage, .. } => Ok(self.pin(env, partition, *coverage)),
             // The metadata group carries these out, so they never get here.
@@ -83,15 +86,15 @@ impl Replica {
 
         // Once the layout says so, the node is *refilling*. While this replica is still copying after such a loss, a
         // replica that is down counts as lost, too.
-        let follows_loss =
-            !self.claims.has_copied() && replicas().any(|node| layout.is_refilling(node));
+        let is_copying_after_loss = !self.claims.has_earlier_generations()
+            && replicas().any(|node| layout.is_refilling(node));
         let is_missing =
             |node: &NodeId| layout.is_refilling(*node) || !env.peers.reachable().contains(node);
         let has_lost_data =
-            |node: &NodeId| has_new_folder(node) || (follows_loss && is_missing(node));
+            |node: &NodeId| has_new_folder(node) || (is_copying_after_loss && is_missing(node));
 
-        // Whether more than half of the replicas have lost their data.
-        replicas().count() < 2 * replicas().filter(has_lost_data).count()
+        let lost = replicas().filter(has_lost_data).count();
+        lost > replicas().count() / 2
     }
 
     /// Reads, writes or deletes a key, once this replica has everything that the client has seen of its partition.
@@ -116,7 +119,7 @@ impl Replica {
         let (found, found_at) = match self.claims.load(env, key) {
             Ok(found) => found,
             // The read has found damage, and this replica has stopped. Another one takes over.
-            Err(_) if !self.claims.is_ready() => return Ok(None),
+            Err(_) if !self.claims.takes_part() => return Ok(None),
             Err(error) => return Err(error),
         };
         if found.is_none() {
@@ -136,6 +139,7 @@ impl Replica {
             (found, found_at)
         } else {
             let old_bytes = found.as_ref().map_or(0, value_bytes);
+            // An absent key counts as having the earliest stamp.
             let replaced = found.map(|found| found.context.stamp).unwrap_or_default();
             let version = self.new_version(env, actor, access, context.clone(), replaced);
             self.write(env, Update { key: key.clone(), version: version.clone() })?;
@@ -171,7 +175,7 @@ impl Replica {
             Some(start) => actor.temporary(start),
             None => actor,
         };
-        let dot = self.claims.state().next(writer);
+        let dot = self.claims.state().next_dot(writer);
         context.writes.add(dot);
 
         let lowest_stamp = context.stamp.max(replaced).next();
@@ -214,9 +218,9 @@ impl Replica {
         partition: u16,
         coverage: Coverage,
     ) -> Option<(Reply, LogPosition)> {
-        if coverage == Coverage::Complete
-            && self.copies.sources().any(|source| self.copies.is_far_behind(*source))
-        {
+        let is_amid_copy =
+            || self.copies.sources().any(|source| self.copies.is_far_behind(*source));
+        if coverage == Coverage::Complete && is_amid_copy() {
             return None;
         }
 
@@ -255,7 +259,7 @@ impl Replica {
         // The result is pending if the data must first be fetched from the disk. `waits` then records that fetch.
         let read = |reader: &Reader<'_>| {
             let mut context = context.clone();
-            let page = read_page(reader, scan, span.end, context.as_mut())?;
+            let page = read_scan_page(reader, scan, span.end, context.as_mut())?;
             Ok((page, context))
         };
         let Poll::Ready((page, context)) = self.claims.attempt(env, waits, read)? else {
@@ -281,7 +285,7 @@ impl Replica {
 }
 
 /// Reads a page that ends before the partition `end`. Adds the writes and deletes that it shows to `context`.
-fn read_page(
+fn read_scan_page(
     reader: &Reader<'_>,
     scan: &CausalScan,
     end: u16,
@@ -290,21 +294,22 @@ fn read_page(
     let mut records = Vec::new();
     let mut bytes = 0;
 
-    // The closure returns whether the walk goes on.
     let mut visit = |Update { key, version }| {
         if !key.starts_with(&scan.prefix) {
-            return true;
+            return Walk::Continue;
         }
         if let Some(context) = &mut context {
             context.merge(&version.context);
         }
 
         // A tombstone adds to the context, but not to the page.
-        let Some(value) = version.value else { return true };
+        let Some(value) = version.value else { return Walk::Continue };
         let value = if scan.values { value } else { Bytes::new() };
         bytes += (key.len() + value.len()) as u64;
         records.push((key, value));
-        records.len() < scan.limit as usize && bytes < reader.limit(MESSAGE_BYTES) as u64
+        Walk::continue_if(
+            records.len() < scan.limit as usize && bytes < reader.limit(MESSAGE_BYTES) as u64,
+        )
     };
     let next = stored::walk(reader, &scan.start, end, OnDamage::Fail, &mut visit)?;
     Ok(CausalPage { records, next })

@@ -5,7 +5,8 @@
 //! shards last changed. It then *salvages* its store: page by page, it overwrites each range of keys with what it can
 //! still read there. In the next generation, which it asks for, it copies its partitions like a new replica.
 //!
-//! Any read may find damage, so the reads of the keyspace go through [`Claims::read`] or [`Claims::attempt`].
+//! Any read may find damage, so the reads of the keyspace go through [`Claims::read_with_retry`] or
+//! [`Claims::attempt`].
 
 use alloc::vec::Vec;
 use core::task::Poll;
@@ -27,7 +28,7 @@ use crate::storage::{Batch, Waits};
 impl Claims {
     /// Reads from the store, and tries once more after a failure. If the second try finds damage, this calls
     /// [`Self::on_damage`], so a read may give up all claims.
-    pub(crate) fn read<T>(
+    pub(crate) fn read_with_retry<T>(
         &mut self,
         env: &mut Env<'_>,
         read: impl Fn(&mut Env<'_>) -> Result<T, ReadFault>,
@@ -35,8 +36,8 @@ impl Claims {
         read(env).or_else(|_| read(env)).map_err(|fault| self.on_fault(env, fault))
     }
 
-    /// Like [`Self::read`], but does not wait for the disk. If the result is pending, call it again with the same
-    /// `waits`, which records the disk read that the attempt waits for.
+    /// Like [`Self::read_with_retry`], but does not wait for the disk. If the result is pending, call it again with the
+    /// same `waits`, which records the disk read that the attempt waits for.
     pub(crate) fn attempt<T>(
         &mut self,
         env: &mut Env<'_>,
@@ -67,8 +68,7 @@ impl Claims {
     /// Gives up all claims, unless this is a replica that reaches no other replica of its shard, and so has nobody to
     /// copy from. Such a replica serves what it can still read, and reports the rest as damaged.
     pub(crate) fn on_damage(&mut self, env: &mut Env<'_>) {
-        let is_alone =
-            self.actor().is_some_and(|actor| self.peers(env, actor.span.start).is_empty());
+        let is_alone = self.is_replica() && self.shard_peers(env).is_empty();
         if !is_alone {
             self.give_up(env);
         }
@@ -85,7 +85,7 @@ impl Claims {
         // The defaults claim no writes and no partitions. `admission` stays: it names the membership of this node for
         // which the state is valid. `cleaned` is the last generation in which the node removed the partitions of other
         // shards. The salvage does that for the settled generation, the last one that all replicas have finished
-        // copying (see `worth_saving`).
+        // copying (see `read_page_to_keep`).
         self.state = State {
             admission: self.state.admission,
             cleaned: env.layout.causal.settled,
@@ -107,11 +107,12 @@ impl Claims {
         // Most pages are intact. If this one is not, read it again, and skip the damaged blocks.
         let intact = env.store.attempt(&mut self.salvage_waits, &*env.disk, |store, disk| {
             let reader = Reader { settings, store, disk, waits };
-            worth_saving(&reader, me, layout, start, OnDamage::Fail)
+            read_page_to_keep(&reader, me, layout, start, OnDamage::Fail)
         });
         let Poll::Ready(intact) = intact else { return false };
-        let page = intact
-            .or_else(|_| worth_saving(&Reader::blocking(env), me, layout, start, OnDamage::Skip));
+        let page = intact.or_else(|_| {
+            read_page_to_keep(&Reader::blocking(env), me, layout, start, OnDamage::Skip)
+        });
         let Ok(Page { updates, next }) = page else { return false };
 
         // Replace the whole range of the page by the writes that stay.
@@ -138,7 +139,7 @@ impl Claims {
 }
 
 /// Reads a page, and returns the writes that are safe to keep.
-fn worth_saving(
+fn read_page_to_keep(
     reader: &Reader<'_>,
     me: NodeId,
     layout: &Layout,
@@ -152,28 +153,28 @@ fn worth_saving(
     //
     // `settled` is the last generation that all replicas have finished copying. A write stays if it was made in that
     // generation or later, or if this node had its partition in that generation.
-    let page = stored::page(reader, start, PARTITIONS, on_damage, &|update| {
+    let page = stored::read_page(reader, start, PARTITIONS, on_damage, &|update| {
         let is_recent = sharding.settled <= update.version.dot.actor.generation;
         is_recent || sharding.settled_span(me).contains(partition_of(&update.key))
     })?;
 
     // A damaged block may hide a newer write of a key, and the older write must not take its place. So drop each write
     // that is not certainly the newest, unless there is no other replica to copy the key from.
-    let mut saved = Vec::new();
+    let mut kept = Vec::new();
     for update in page.updates {
         let is_only_copy = sharding.replicas(partition_of(&update.key)).all(|node| node == me);
         if is_only_copy || is_newest(reader, &update, on_damage)? {
-            saved.push(update);
+            kept.push(update);
         }
     }
-    Ok(Page { updates: saved, next: page.next })
+    Ok(Page { updates: kept, next: page.next })
 }
 
 /// Whether a write is certainly the newest of its key. A lookup of the key fails if a newer one may be in a damaged
 /// block.
 fn is_newest(reader: &Reader<'_>, update: &Update, on_damage: OnDamage) -> Result<bool, ReadFault> {
     let look_up = || reader.store.peek(&stored::version_key(&update.key), reader.disk);
-    // As in `Claims::read`, only a lookup that fails twice counts.
+    // As in `Claims::read_with_retry`, only a lookup that fails twice counts.
     match look_up().or_else(|_| look_up()) {
         Ok(found) => Ok(found.is_some()),
         Err(fault) if fault.is_transient() || on_damage == OnDamage::Fail => Err(fault.into()),

@@ -4,14 +4,14 @@
 //! keys before it writes. Some work outlasts the answer. A read stays open while late answers may reveal stale
 //! replicas, and a write leaves behind a list of the owners that have yet to confirm it.
 
-use super::Steps;
+use super::ActiveCoordinator;
 use super::operation::{Operation, Phase, State};
 use crate::eventual::Outcome;
 use crate::model::error::RequestError;
 use crate::model::message::CorrelationId;
 use crate::requests::{Answer, Origin};
 
-impl Steps<'_, '_> {
+impl ActiveCoordinator<'_, '_> {
     /// Answers a request that was not started. If it is a read for a batch, the whole batch fails.
     pub(super) fn refuse(&mut self, origin: Origin, error: RequestError) {
         match origin {
@@ -26,7 +26,7 @@ impl Steps<'_, '_> {
         debug_assert!(!operation.is_answered(), "an operation is answered only once");
         let Operation { call, state } = &mut **operation;
 
-        // If this is a read for a batch, keep its result. `on_context` passes it to the batch at the end of this
+        // If this is a read for a batch, keep its result. `on_read_for_batch` passes it to the batch at the end of this
         // function, once the read is marked as answered or forgotten.
         let for_batch = match call.origin {
             Origin::Batch { correlation, write } => Some((correlation, write, result.clone())),
@@ -35,7 +35,12 @@ impl Steps<'_, '_> {
 
         // The answer waits until the log is durable. If the disk hangs, the client gets a timeout soon after its
         // deadline.
-        call.origin.limit_wait(self.env.out, call.after, call.plan.deadline, self.env.settings);
+        call.origin.limit_wait(
+            self.env.out,
+            call.depends_on,
+            call.plan.deadline,
+            self.env.settings,
+        );
         call.answer(self.env.out, result);
 
         match state {
@@ -56,7 +61,7 @@ impl Steps<'_, '_> {
         }
 
         if let Some((batch, write, result)) = for_batch {
-            self.on_context(batch, write, result);
+            self.on_read_for_batch(batch, write, result);
         }
     }
 

@@ -26,14 +26,15 @@ pub(super) fn check<'a>(env: &Env<'_>, writes: &'a [KeyWrite]) -> Result<&'a Byt
 
     let first = &writes[0];
     let ring = &env.layout.ring;
-    for (number, write) in writes.iter().enumerate() {
-        // With 0 as the size of the value, this checks only the length of the key.
-        check_sizes(&write.key, 0, env.settings)?;
+    for (index, write) in writes.iter().enumerate() {
+        // The caller checks the size of all values together.
+        let value_bytes = 0;
+        check_sizes(&write.key, value_bytes, env.settings)?;
         if ring.partition_of(&write.key) != ring.partition_of(&first.key) {
-            return Err(Invalid::SeveralPartitions { operation: number as u64 }.into());
+            return Err(Invalid::SeveralPartitions { operation: index as u64 }.into());
         }
-        if writes[..number].iter().any(|earlier| earlier.key == write.key) {
-            return Err(Invalid::RepeatedKey { operation: number as u64 }.into());
+        if writes[..index].iter().any(|earlier| earlier.key == write.key) {
+            return Err(Invalid::RepeatedKey { operation: index as u64 }.into());
         }
     }
     Ok(&first.key)

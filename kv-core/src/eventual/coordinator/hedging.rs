@@ -5,7 +5,7 @@
 //! fastest, and keeps the others *spare*. Some of its reads, chosen at random, are *full* and still ask all. That keeps
 //! the measured times current, and repairs the spare readers. The quorum is the same either way.
 //!
-//! Reads have no timer each. Instead, [`Hedging`] keeps one time for the next *search*, at which `read.rs` looks
+//! Reads have no timer each. Instead, [`Hedging`] keeps one time for the next *check*, at which `read.rs` looks
 //! through all open reads for late ones.
 //!
 //! After Dean and Barroso, "The Tail at Scale" (2013).
@@ -36,8 +36,8 @@ const READS_PER_FULL_READ: Limit = Limit { usual: 128, lowest: 8 };
 /// An answer is late after twice its usual time, plus this margin.
 const LATENESS_MARGIN: Micros = Micros::from_millis(5);
 
-/// The least time between two searches for late reads, each of which looks at all operations.
-const SEARCH_PAUSE: Micros = Micros::from_millis(2);
+/// The least time between two checks for late reads, each of which looks at all operations.
+const PAUSE_BETWEEN_CHECKS: Micros = Micros::from_millis(2);
 
 /// Each new measurement makes up 1/8 of a member's usual time, as in TCP's smoothed round-trip time (RFC 6298).
 const SMOOTHING: u64 = 8;
@@ -51,13 +51,20 @@ pub(super) struct Hedging {
     /// Until when the coordinator counts as busy.
     busy_until: Mono,
 
-    /// When to search for late reads. No read is late before that.
-    search_at: Option<Mono>,
+    /// When to check for late reads. No read is late before that.
+    next_check: Option<Mono>,
 }
 
 impl Hedging {
-    /// Chooses the readers that a new read does not ask at first, and plans the search that will find the read if it is
-    /// late. Returns `None` if the read asks all. This also notes whether the coordinator is busy.
+    /// Notes how many operations are open as a read begins. That decides whether the coordinator counts as busy.
+    pub(super) fn note_load(&mut self, env: &Env<'_>, open_operations: usize) {
+        if env.settings.limit(BUSY_OPERATIONS) <= open_operations {
+            self.busy_until = env.now.mono + STAYS_BUSY_FOR;
+        }
+    }
+
+    /// Chooses the readers that a new read does not ask at first, and plans the check that will find the read if it is
+    /// late. Returns `None` if the read asks all.
     ///
     /// `quorum` is `None` while the partition moves, if other nodes stand in for owners that are down, or if the read
     /// restores a damaged copy. Such reads are rare, and have more conditions than one quorum, so they ask all.
@@ -68,13 +75,8 @@ impl Hedging {
         me: NodeId,
         plan: &Plan,
         quorum: Option<&Quorum>,
-        open_operations: usize,
     ) -> Option<Spare> {
         let now = env.now.mono;
-        if env.settings.limit(BUSY_OPERATIONS) <= open_operations {
-            self.busy_until = now + STAYS_BUSY_FOR;
-        }
-
         let quorum = quorum?;
         let is_busy = now < self.busy_until;
         if !is_busy || relies_on_repair(plan, quorum) || is_full_read(env, correlation) {
@@ -91,7 +93,7 @@ impl Hedging {
 
         // The read asks all if no reader would be left over.
         // `owner_reads` is the number of answers that the client demands from owners, and not from stand-ins.
-        let needed = quorum.need.max(plan.quorums.owner_reads) as usize;
+        let needed = quorum.need.max(plan.sizes.owner_reads) as usize;
         if needed == 0 || nodes.len() <= needed {
             return None;
         }
@@ -100,20 +102,20 @@ impl Hedging {
         // fastest spare one how long a second try takes. If either time is unknown, `?` makes the read ask all.
         let slowest_asked = nodes[needed - 1];
         let fastest_spare = nodes[needed];
-        let wait = late_after(answer_time(slowest_asked)?);
-        let spare_wait = late_after(answer_time(fastest_spare)?);
+        let wait_for_asked = late_after(answer_time(slowest_asked)?);
+        let wait_for_spare = late_after(answer_time(fastest_spare)?);
 
         // Hedging must not make the read miss its deadline. So there must be time to wait for the asked readers, then
         // for a spare one, and as much again for a repair.
-        let time_needed = Micros(2 * (wait.0 + spare_wait.0));
+        let time_needed = Micros(2 * (wait_for_asked.0 + wait_for_spare.0));
         if plan.deadline < now + time_needed {
             return None;
         }
 
         // Take out the readers that are asked now. The rest are spare.
         nodes.drain(..needed);
-        self.search_at = earliest(self.search_at, Some(now + wait));
-        Some(Spare::Waiting { nodes, until: now + wait })
+        self.next_check = earliest(self.next_check, Some(now + wait_for_asked));
+        Some(Spare::Waiting { nodes, until: now + wait_for_asked })
     }
 
     /// How long a reader usually takes to answer. `None` if that is unknown, or the reader cannot be reached.
@@ -128,7 +130,7 @@ impl Hedging {
     }
 
     /// Records how long a member has taken to answer.
-    pub(super) fn answered(&mut self, node: NodeId, time: Micros) {
+    pub(super) fn note_answer_time(&mut self, node: NodeId, time: Micros) {
         let usual = self.answer_times.entry(node).or_insert(time);
         *usual = Micros((usual.0 * (SMOOTHING - 1) + time.0) / SMOOTHING);
     }
@@ -140,19 +142,19 @@ impl Hedging {
         }
     }
 
-    /// Whether it is time to search for late reads. If so, that search is no longer planned.
-    pub(super) fn take_search(&mut self, now: Mono) -> bool {
-        self.search_at.take_if(|at| *at <= now).is_some()
+    /// Whether it is time to check for late reads. If so, that check is no longer planned.
+    pub(super) fn take_due_check(&mut self, now: Mono) -> bool {
+        self.next_check.take_if(|at| *at <= now).is_some()
     }
 
-    /// Makes sure that a search happens no later than `at`.
-    pub(super) fn search_by(&mut self, at: Option<Mono>) {
-        self.search_at = earliest(self.search_at, at);
+    /// Makes sure that a check happens no later than `at`.
+    pub(super) fn plan_check_by(&mut self, at: Option<Mono>) {
+        self.next_check = earliest(self.next_check, at);
     }
 
-    /// Plans the next search after one has ended. `next_late` is when the next read becomes late.
-    pub(super) fn plan_search(&mut self, next_late: Option<Mono>, now: Mono) {
-        self.search_at = next_late.map(|at| at.max(now + SEARCH_PAUSE));
+    /// Plans the next check after one has ended. `next_late` is when the next read becomes late.
+    pub(super) fn plan_next_check(&mut self, next_late: Option<Mono>, now: Mono) {
+        self.next_check = next_late.map(|at| at.max(now + PAUSE_BETWEEN_CHECKS));
     }
 
     /// Forgets the nodes that are no longer members.
@@ -161,7 +163,7 @@ impl Hedging {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Mono> {
-        self.search_at
+        self.next_check
     }
 }
 
@@ -170,7 +172,7 @@ impl Hedging {
 /// ask all readers, which lets read repair notice the difference.
 fn relies_on_repair(plan: &Plan, quorum: &Quorum) -> bool {
     plan.repair != ReadRepair::Off
-        && plan.quorums.read + plan.quorums.write <= quorum.nodes.len() as u64
+        && plan.sizes.read + plan.sizes.write <= quorum.nodes.len() as u64
 }
 
 /// Whether a read is among the few that ask all readers even while the coordinator is busy. The hash of the read's id

@@ -23,10 +23,10 @@ use core::task::Poll;
 
 use bytes::Bytes;
 
-use super::batch;
 use super::plan::{Plan, ReadRepair};
 use super::read_quorum::{BlockingRepair, Readers, Shortfall};
 use super::write_quorum::QuorumWrite;
+use super::{Timeout, batch};
 use crate::eventual::merge_copies::ReplicaCopy;
 use crate::eventual::objects::poll_keys;
 use crate::eventual::replica::Replica;
@@ -38,7 +38,7 @@ use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::CorrelationId;
 use crate::model::request::eventual::{Basis, EventualRequest, KeyWrite, QuorumOptions, Receipt};
 use crate::model::request::{ReplyLimit, check_sizes};
-use crate::model::time::{Micros, Mono};
+use crate::model::time::Mono;
 use crate::model::version::Object;
 use crate::primitives::hash;
 use crate::requests::{Answer, InFlight, OpenRequest, Origin, UnappliedWrite};
@@ -64,10 +64,10 @@ pub(super) struct QuorumCall {
     pub(super) readers: Readers,
 
     /// The log must be durable up to here before the answer leaves.
-    pub(super) after: LogPosition,
+    pub(super) depends_on: LogPosition,
 
     /// The size of the values that the request writes.
-    pub(super) bytes: u64,
+    pub(super) value_bytes: u64,
 
     /// The disk read that the operation waits for, if any.
     pub(super) waits: Waits,
@@ -130,8 +130,8 @@ pub(super) enum Phase {
     Answered,
 }
 
-/// Finds an open operation, and returns its two halves, so that each can be borrowed on its own.
-pub(super) fn find(
+/// Finds an open operation, and returns its call and its state, so that each can be borrowed on its own.
+pub(super) fn call_and_state(
     open: &mut InFlight<Box<Operation>>,
     correlation: CorrelationId,
 ) -> Option<(&mut QuorumCall, &mut State)> {
@@ -156,7 +156,7 @@ impl OpenRequest for Box<Operation> {
     }
 
     fn bytes(&self) -> u64 {
-        self.call.bytes
+        self.call.value_bytes
     }
 }
 
@@ -166,10 +166,10 @@ impl QuorumCall {
         env: &Env<'_>,
         origin: Origin,
         request: &EventualRequest,
-        time_left: Option<Micros>,
+        timeout: Timeout,
         reply_limit: ReplyLimit,
     ) -> Result<(Self, Vec<KeyWrite>), RequestError> {
-        let single = |key: &Bytes, value: Option<&Bytes>, basis: &Basis, ttl| {
+        let one_write = |key: &Bytes, value: Option<&Bytes>, basis: &Basis, ttl| {
             Vec::from([KeyWrite {
                 key: key.clone(),
                 value: value.cloned(),
@@ -181,10 +181,11 @@ impl QuorumCall {
         let (key, options, writes) = match request {
             EventualRequest::Get { key, options } => (key, options, Vec::new()),
             EventualRequest::Put { key, value, basis, options } => {
-                (key, options, single(key, Some(value), basis, options.ttl))
+                (key, options, one_write(key, Some(value), basis, options.ttl))
             }
             EventualRequest::Delete { key, basis, options } => {
-                (key, options, single(key, None, basis, None))
+                let (no_value, no_ttl) = (None, None);
+                (key, options, one_write(key, no_value, basis, no_ttl))
             }
             EventualRequest::Batch { writes, options } => {
                 // All keys of a batch are in one partition, so the first key, which `check` returns, stands for all.
@@ -196,10 +197,13 @@ impl QuorumCall {
         };
 
         let values = writes.iter().filter_map(|write| write.value.as_ref());
-        let bytes = values.map(|value| value.len() as u64).sum();
-        check_sizes(key, bytes, env.settings)?;
+        let value_bytes = values.map(|value| value.len() as u64).sum();
+        check_sizes(key, value_bytes, env.settings)?;
 
-        let options = QuorumOptions { timeout: time_left.or(options.timeout), ..*options };
+        let options = match timeout {
+            Timeout::AsRequested => *options,
+            Timeout::Remaining(time) => QuorumOptions { timeout: Some(time), ..*options },
+        };
         // A write, or a read for a batch, only has to learn which versions exist. A `reply_limit` of `None` says so:
         // the replicas may then leave the values empty.
         let needs_values = writes.is_empty() && !matches!(origin, Origin::Batch { .. });
@@ -210,15 +214,15 @@ impl QuorumCall {
             origin,
             plan,
             readers: Readers::default(),
-            after: LogPosition::START,
-            bytes,
+            depends_on: LogPosition::START,
+            value_bytes,
             waits: Waits::default(),
         };
         Ok((call, writes))
     }
 
     /// Turns these writes back into a request with the same quorums, so that the node can start them again later.
-    pub(super) fn as_write(&self, writes: &[KeyWrite]) -> UnappliedWrite {
+    pub(super) fn as_unapplied_write(&self, writes: &[KeyWrite]) -> UnappliedWrite {
         let deadline = self.plan.deadline;
         // `options` computes the timeout as the time from its argument to the deadline, which here gives zero. That
         // does not matter, because the `UnappliedWrite` has the deadline in a field of its own.
@@ -230,7 +234,7 @@ impl QuorumCall {
     /// Sends the outcome to whoever waits for it, once the log is durable as far as the outcome depends on it.
     pub(super) fn answer(&self, out: &mut Outbox, result: Outcome) {
         let about = Some(self.plan.partition);
-        Answer::Eventual(result).send_after(out, self.origin, about, self.after);
+        Answer::Eventual(result).send_after(out, self.origin, about, self.depends_on);
     }
 
     /// Whether readers that have not answered may still do so, and turn out to be stale.
@@ -261,10 +265,10 @@ impl QuorumCall {
 
         // `seen` is the partition's clock: the writes that this node has seen there, even if it has since removed
         // their tombstones. The answer may leave only when both that clock and the object are durable.
-        let (seen, seen_at) = replica.seen_for_reads(self.plan.partition);
-        self.after = self.after.max(seen_at);
+        let (seen, seen_at) = replica.clock_for_reads(self.plan.partition);
+        self.depends_on = self.depends_on.max(seen_at);
         if let Some((_, object_at)) = found {
-            self.after = self.after.max(object_at);
+            self.depends_on = self.depends_on.max(object_at);
         }
 
         let object = found.map(|(object, _)| object);
@@ -341,7 +345,7 @@ impl Operation {
         let error = match &self.state {
             State::Read(read) => match &read.phase {
                 Phase::Asking => {
-                    self.call.plan.read_error(self.call.readers.timeout_error()).into()
+                    self.call.plan.reword_read_error(self.call.readers.timeout_error()).into()
                 }
                 Phase::Repairing(repair) => {
                     let Shortfall { count, need } = repair.shortfall().unwrap_or_default();

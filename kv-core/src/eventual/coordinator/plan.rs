@@ -42,7 +42,7 @@ pub(super) struct Plan {
     /// When the read before a put is cut short. `Some` exactly if the operation is a put, or reads for one.
     pub(super) put_reads_until: Option<Mono>,
 
-    pub(super) quorums: QuorumSizes,
+    pub(super) sizes: QuorumSizes,
     pub(super) repair: ReadRepair,
     pub(super) limits: ObjectLimits,
 
@@ -65,7 +65,7 @@ impl Plan {
             deadline: env.now.mono + rules::timeout(options.timeout, settings),
             reply_limit,
             put_reads_until: None,
-            quorums: QuorumSizes::new(options, settings, env.layout.replicas)?,
+            sizes: QuorumSizes::new(options, settings, env.layout.replicas)?,
             // Without values, nothing can be repaired. The write that follows brings the replicas up to date.
             repair: if reply_limit.is_some() { ReadRepair::of(settings) } else { ReadRepair::Off },
             limits: ObjectLimits {
@@ -80,13 +80,13 @@ impl Plan {
     /// and so do the reads before a batch.
     pub(super) fn options(&self, now: Mono) -> QuorumOptions {
         // The plan stores 0 for a PR or PW that the request has not set. In the options, that is `None`.
-        let nodes = |number: u64| u32::try_from(number).ok().filter(|number| *number > 0);
+        let if_set = |number: u64| u32::try_from(number).ok().filter(|number| *number > 0);
         QuorumOptions {
-            replicas: self.quorums.replicas,
-            read_quorum: nodes(self.quorums.read),
-            write_quorum: nodes(self.quorums.write),
-            owner_reads: nodes(self.quorums.owner_reads),
-            owner_writes: nodes(self.quorums.owner_writes),
+            replicas: self.sizes.replicas,
+            read_quorum: if_set(self.sizes.read),
+            write_quorum: if_set(self.sizes.write),
+            owner_reads: if_set(self.sizes.owner_reads),
+            owner_writes: if_set(self.sizes.owner_writes),
             timeout: Some(self.deadline - now),
             sloppy: Some(self.sloppy),
             ttl: None,
@@ -105,12 +105,12 @@ impl Plan {
 
     /// Whether the operation is a put that goes on with W answers if it does not get R.
     pub(super) fn may_cut_read_short(&self) -> bool {
-        self.reads_for_put() && self.quorums.write < self.quorums.read
+        self.reads_for_put() && self.sizes.write < self.sizes.read
     }
 
     /// Rewords the error of a read that got too few answers. A client that has asked for a put or a delete would be
     /// puzzled by an error about a read, so it gets one about its write.
-    pub(super) fn read_error(&self, error: Unavailable) -> Unavailable {
+    pub(super) fn reword_read_error(&self, error: Unavailable) -> Unavailable {
         let (Unavailable::ReadQuorum { reachable: answered, needed, .. }
         | Unavailable::ReadTimeout { answered, needed }) = error
         else {
@@ -126,14 +126,14 @@ impl Plan {
         }
 
         // PR (`owner_reads`) is an option for reads. A client that has set it knows that its put reads first.
-        if self.quorums.owner_reads > 0 {
+        if self.sizes.owner_reads > 0 {
             return error;
         }
 
         match error {
             Unavailable::ReadQuorum { reachable, replicas, needed } => {
                 // Report the larger of what the read needed and what the write would have needed.
-                let needed = needed.max(replicas.min(self.quorums.write as u32));
+                let needed = needed.max(replicas.min(self.sizes.write as u32));
                 Unavailable::WriteQuorum { reachable, replicas, needed }
             }
             _ => Unavailable::TooFewAnswers,
@@ -167,38 +167,37 @@ pub(super) struct QuorumSizes {
 }
 
 impl QuorumSizes {
-    /// Takes each size from the request, or else from the settings. `replicas` is the cluster's N, which none may
-    /// exceed.
+    /// Takes each size from the request, or else from the settings. No size may exceed N, the number of replicas.
     fn new(
         options: &QuorumOptions,
         settings: &Settings,
-        replicas: u64,
+        cluster_replicas: u64,
     ) -> Result<Self, RequestError> {
         let check = |nodes: u32, name, max| check_nodes(u64::from(nodes), name, max);
         let replicas = match options.replicas {
-            Some(nodes) => check(nodes, QuorumOption::Replicas, replicas)?,
-            None => replicas,
+            Some(nodes) => check(nodes, QuorumOption::Replicas, cluster_replicas)?,
+            None => cluster_replicas,
         };
 
-        let quorum = |option: Option<u32>, name, setting: Setting| match option {
+        let or_setting = |option: Option<u32>, name, setting: Setting| match option {
             Some(nodes) => check(nodes, name, replicas),
             None => Ok(settings.get(setting).min(replicas)),
         };
-        let owners = |option: Option<u32>, name| match option {
+        let or_zero = |option: Option<u32>, name| match option {
             Some(nodes) => check(nodes, name, replicas),
             None => Ok(0),
         };
         Ok(Self {
             replicas: options.replicas,
-            read: quorum(options.read_quorum, QuorumOption::Read, Setting::ReadQuorum)?,
-            write: quorum(options.write_quorum, QuorumOption::Write, Setting::WriteQuorum)?,
-            owner_reads: owners(options.owner_reads, QuorumOption::OwnerReads)?,
-            owner_writes: owners(options.owner_writes, QuorumOption::OwnerWrites)?,
+            read: or_setting(options.read_quorum, QuorumOption::Read, Setting::ReadQuorum)?,
+            write: or_setting(options.write_quorum, QuorumOption::Write, Setting::WriteQuorum)?,
+            owner_reads: or_zero(options.owner_reads, QuorumOption::OwnerReads)?,
+            owner_writes: or_zero(options.owner_writes, QuorumOption::OwnerWrites)?,
         })
     }
 
     /// The owners that count: all of them, or only the first N if the request limits N.
-    pub(super) fn counted(&self, mut owners: Vec<NodeId>) -> Vec<NodeId> {
+    pub(super) fn counted_owners(&self, mut owners: Vec<NodeId>) -> Vec<NodeId> {
         if let Some(replicas) = self.replicas {
             owners.truncate(replicas as usize);
         }

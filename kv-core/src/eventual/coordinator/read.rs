@@ -6,27 +6,30 @@
 //! A read has one of three purposes: it answers a client, it finds out what a write without a context replaces, or it
 //! *restores* this node's damaged copy. It goes through up to three phases:
 //!
-//! 1. `Asking`: it waits for enough answers ([`Steps::check_read`]).
+//! 1. `Asking`: it waits for enough answers ([`ActiveCoordinator::continue_read`]).
 //! 2. `Repairing`: with blocking read repair, it returns what it found only once a read quorum holds that. So the
 //!    second of two consecutive reads never returns less than the first, as long as 2R > N.
 //! 3. `Answered`: answers that arrive late are compared as well, and those replicas are repaired in the background.
 //!
-//! The *receipt* tells the client which nodes were asked, have answered, and were repaired. A key is *at hand* if this
-//! node can look it up without waiting for its disk. If it is not, the read pauses until the disk has delivered it.
+//! Each answer comes with the reader's *partition clock*: a version vector of all writes that it has seen in the key's
+//! partition. The *receipt* tells the client which nodes were asked, have answered, and were repaired. A key is *at
+//! hand* if this node can look it up without waiting for its disk. If it is not, the read pauses until the disk has
+//! delivered it.
 
 use alloc::boxed::Box;
 use core::mem;
 
 use bytes::Bytes;
 
-use super::Steps;
-use super::operation::{Operation, Phase, Purpose, QuorumCall, Read, State, find};
+use super::ActiveCoordinator;
+use super::operation::{Operation, Phase, Purpose, QuorumCall, Read, State, call_and_state};
 use super::plan::ReadRepair;
-use super::read_quorum::Readers;
+use super::read_quorum::{Readers, Spare};
+use super::write::Replaced;
 use crate::eventual::UNAWAITED;
 use crate::eventual::merge_copies::{ReplicaCopy, are_equivalent, merge_all, record_of, values_of};
 use crate::eventual::objects::{load, object_key};
-use crate::eventual::replica::answers::fit;
+use crate::eventual::replica::answers::fit_to_reply_limit;
 use crate::model::error::Unavailable;
 use crate::model::event::EventKind;
 use crate::model::id::NodeId;
@@ -38,7 +41,14 @@ use crate::model::timers::earliest;
 use crate::model::version::{Clock, Context, Object};
 use crate::primitives::hash;
 
-impl Steps<'_, '_> {
+/// Whether a read waits until a replica confirms its repair.
+#[derive(Clone, Copy)]
+pub(super) enum Confirmation {
+    Awaited,
+    Ignored,
+}
+
+impl ActiveCoordinator<'_, '_> {
     /// Opens a new operation for a read, and asks the readers.
     pub(super) fn start_read(
         &mut self,
@@ -53,7 +63,9 @@ impl Steps<'_, '_> {
 
     /// Forgets the answers so far, and asks the current readers once the key is at hand.
     pub(super) fn restart_read(&mut self, correlation: CorrelationId) {
-        let Some((call, State::Read(read))) = find(self.open, correlation) else { return };
+        let Some((call, State::Read(read))) = call_and_state(self.open, correlation) else {
+            return;
+        };
         // A restore leaves out the copy of this node, so it needs nothing from the disk.
         if matches!(read.purpose, Purpose::Restore) || call.poll_key(self.env).is_ready() {
             return self.ask_readers(correlation);
@@ -69,7 +81,9 @@ impl Steps<'_, '_> {
         let env = &mut *self.env;
         let me = self.replica.id();
         let open_operations = self.open.len();
-        let Some((call, State::Read(read))) = find(self.open, correlation) else { return };
+        let Some((call, State::Read(read))) = call_and_state(self.open, correlation) else {
+            return;
+        };
         let is_restore = matches!(read.purpose, Purpose::Restore);
         let QuorumCall { plan, readers, .. } = call;
 
@@ -80,21 +94,21 @@ impl Steps<'_, '_> {
         } else {
             Readers::choose(env, me, plan)
         };
-        if let Err(error) = readers.check_reachable(env.peers.reachable(), plan.quorums.owner_reads)
-        {
-            let error = plan.read_error(error);
+        if let Err(error) = readers.check_reachable(env.peers.reachable(), plan.sizes.owner_reads) {
+            let error = plan.reword_read_error(error);
             return self.finish(correlation, Err(error.into()));
         }
 
         // The read before a put settles for W answers after half of its time. Make sure that `hedge_late_reads` runs by
         // then.
-        self.hedging.search_by(readers.cut_short_at(plan));
+        self.hedging.plan_check_by(readers.cut_short_at(plan));
 
         // Only a read with one quorum of owners may keep readers spare. A restore asks all readers at once. So does a
         // read with stand-ins, and a read of a moving partition, which asks both the old and the new owners.
-        let quorum = if is_restore { None } else { readers.plain_quorum() };
-        let spare = self.hedging.choose_spare(env, correlation, me, plan, quorum, open_operations);
-        readers.begin(spare.unwrap_or_default(), &mut read.receipt);
+        let quorum = if is_restore { None } else { readers.single_strict_quorum() };
+        self.hedging.note_load(env, open_operations);
+        let spare = self.hedging.choose_spare(env, correlation, me, plan, quorum);
+        readers.begin(spare.unwrap_or(Spare::None), &mut read.receipt);
         read.receipt.repaired.clear();
         read.receipt.epoch = env.layout.epoch;
 
@@ -104,8 +118,7 @@ impl Steps<'_, '_> {
         if readers.is_asked(me) {
             match load(env, plan.partition, &plan.key) {
                 Ok(None) => call.add_own_copy(self.replica, None),
-                // `fit` drops the values if the read wants none, and refuses values that are too large for the reply.
-                Ok(Some((object, at))) => match fit(object, plan.reply_limit) {
+                Ok(Some((object, at))) => match fit_to_reply_limit(object, plan.reply_limit) {
                     Ok(object) => call.add_own_copy(self.replica, Some((object, at))),
                     Err(refusal) => return self.on_refused_read(correlation, refusal),
                 },
@@ -120,7 +133,7 @@ impl Steps<'_, '_> {
         // If the local copy is damaged, the read continues when that is restored, or when other readers answer.
         match unreadable_key {
             Some(key) => self.restore(&key),
-            None => self.check_read(correlation),
+            None => self.continue_read(correlation),
         }
     }
 
@@ -142,14 +155,14 @@ impl Steps<'_, '_> {
         self.forget(correlation);
     }
 
-    /// Looks for late reads, if that *search* is due. One timer serves all reads.
+    /// Looks for late reads, if it is time to. One timer serves all reads.
     ///
     /// A late read asks its spare readers. If W is less than R, the read before a put is also *cut short* after half of
     /// its time: it settles for W answers. A value that it then misses becomes a sibling of the put's value.
     pub(super) fn hedge_late_reads(&mut self) {
         let now = self.env.now.mono;
-        let is_search_due = self.hedging.take_search(now);
-        if !is_search_due {
+        let is_check_due = self.hedging.take_due_check(now);
+        if !is_check_due {
             return;
         }
         let is_due = |time: Option<Mono>| time.is_some_and(|at| at <= now);
@@ -164,15 +177,15 @@ impl Steps<'_, '_> {
         }
 
         for correlation in self.open.select(|operation| is_due(operation.cut_short_at())) {
-            let Some((call, _)) = find(self.open, correlation) else { continue };
+            let Some((call, _)) = call_and_state(self.open, correlation) else { continue };
             call.readers.cut_short(&call.plan);
-            self.check_read(correlation);
+            self.continue_read(correlation);
         }
 
         let late_at =
             |operation: &Operation| earliest(operation.hedges_at(), operation.cut_short_at());
         let next_late = self.open.iter().filter_map(|(_, operation)| late_at(operation)).min();
-        self.hedging.plan_search(next_late, now);
+        self.hedging.plan_next_check(next_late, now);
     }
 
     /// Handles the answer of a reader whose copy equals that of this node. The reader has sent no values, so this
@@ -198,7 +211,7 @@ impl Steps<'_, '_> {
         object: Result<Option<Object>, Refusal>,
         seen: Clock,
     ) {
-        let Some((call, state)) = find(self.open, correlation) else { return };
+        let Some((call, _)) = call_and_state(self.open, correlation) else { return };
         if !call.readers.is_asked(from) {
             return;
         }
@@ -213,11 +226,16 @@ impl Steps<'_, '_> {
         }
 
         if !call.readers.has_answered(from) {
-            self.hedging.answered(from, self.env.now.mono - call.readers.asked_at(from));
+            self.hedging.note_answer_time(from, self.env.now.mono - call.readers.asked_at(from));
         }
 
-        // Record the answer. If a write has followed the read, nothing else remains to be done.
-        let copy = ReplicaCopy { object, seen };
+        self.record_answer(from, correlation, ReplicaCopy { object, seen });
+    }
+
+    /// Records a reader's copy, and does what the current phase of the read requires.
+    fn record_answer(&mut self, from: NodeId, correlation: CorrelationId, copy: ReplicaCopy) {
+        let Some((call, state)) = call_and_state(self.open, correlation) else { return };
+        // If a write has followed the read, nothing else remains to be done.
         let State::Read(read) = state else { return call.readers.record(from, copy) };
         let needs_no_repair = match &read.phase {
             Phase::Repairing(repair) => copy.is_up_to_date(repair.merged()),
@@ -226,18 +244,18 @@ impl Steps<'_, '_> {
         call.readers.record(from, copy);
 
         match &mut read.phase {
-            Phase::Asking => self.check_read(correlation),
+            Phase::Asking => self.continue_read(correlation),
             // The reader already holds the merged object, which counts like a confirmed repair.
             Phase::Repairing(repair) if needs_no_repair => {
                 repair.confirm(from);
-                self.check_repair(correlation);
+                self.answer_if_repaired(correlation);
             }
             // This reader is stale, too, and has not been sent the repair yet.
             Phase::Repairing(repair) if !read.receipt.repaired.contains(&from) => {
                 let merged = repair.merged().clone();
                 read.receipt.repaired.push(from);
-                self.repair_replica(correlation, correlation, from, &merged);
-                self.check_repair(correlation);
+                self.repair_replica(correlation, Confirmation::Awaited, from, &merged);
+                self.answer_if_repaired(correlation);
             }
             Phase::Answered => {
                 if !call.awaits_readers(self.env.peers.reachable()) {
@@ -251,10 +269,10 @@ impl Steps<'_, '_> {
     }
 
     /// Continues once enough readers have answered: with the answer, a repair, or the write that follows.
-    pub(super) fn check_read(&mut self, correlation: CorrelationId) {
-        let Some((call, state)) = find(self.open, correlation) else { return };
+    pub(super) fn continue_read(&mut self, correlation: CorrelationId) {
+        let Some((call, state)) = call_and_state(self.open, correlation) else { return };
         let State::Read(read) = state else { return };
-        if call.awaits_disk() || !call.readers.have_enough_answers(call.plan.quorums.owner_reads) {
+        if call.awaits_disk() || !call.readers.have_enough_answers(call.plan.sizes.owner_reads) {
             return;
         }
 
@@ -281,22 +299,24 @@ impl Steps<'_, '_> {
         if call.poll_key(self.env).is_pending() {
             return;
         }
-        let seen = Context::of(&call.plan.key, call.readers.seen_in(&merged));
+        let seen = Context::of(&call.plan.key, call.readers.clock_for_client(&merged));
         let writes = mem::take(writes);
         let receipt = mem::take(&mut read.receipt);
         *state = State::Draft { writes, receipt };
-        self.begin_write(correlation, Some(seen));
+        self.begin_write(correlation, Replaced::AsRead(seen));
     }
 
     /// Answers with the merged object, unless stale replicas must be repaired first.
     fn answer_or_repair(&mut self, correlation: CorrelationId, merged: Object) {
-        let Some((call, State::Read(read))) = find(self.open, correlation) else { return };
+        let Some((call, State::Read(read))) = call_and_state(self.open, correlation) else {
+            return;
+        };
 
         // The client's context is fixed now, because later answers may contain more than the client gets to see.
-        let seen = call.readers.seen_in(&merged);
+        let seen = call.readers.clock_for_client(&merged);
         let stale = call.readers.stale(&merged);
-        // While a partition moves, a quorum of its other owners must hold the object too. `others_hold` checks that.
-        let is_held_by_quorums = stale.is_empty() && call.readers.others_hold(&merged);
+        // While a partition moves, a quorum of its other owners must hold the object too.
+        let is_held_by_quorums = stale.is_empty() && call.readers.is_held_by_other_owners(&merged);
         if is_held_by_quorums || call.plan.repair != ReadRepair::Blocking {
             return self.answer_read(correlation, &merged, seen);
         }
@@ -306,7 +326,7 @@ impl Steps<'_, '_> {
             return;
         }
 
-        // A replica shortens a long version vector: it drops the entries that its partition clock covers. So `merged`
+        // A replica *prunes* a long version vector: it drops the entries that its partition clock covers. So `merged`
         // may lack entries, which a stale replica needs to learn what was replaced. `seen` includes the partition
         // clocks, so `widened` takes the entries from there.
         let may_be_pruned = merged.reaches(call.plan.limits.clock_threshold);
@@ -316,14 +336,14 @@ impl Steps<'_, '_> {
         read.phase = Phase::Repairing(repair);
         read.receipt.repaired.clone_from(&stale);
         for node in stale {
-            self.repair_replica(correlation, correlation, node, &merged);
+            self.repair_replica(correlation, Confirmation::Awaited, node, &merged);
         }
-        self.check_repair(correlation);
+        self.answer_if_repaired(correlation);
     }
 
     /// Answers once enough replicas hold what was found.
-    pub(super) fn check_repair(&mut self, correlation: CorrelationId) {
-        let Some((_, State::Read(read))) = find(self.open, correlation) else { return };
+    pub(super) fn answer_if_repaired(&mut self, correlation: CorrelationId) {
+        let Some((_, State::Read(read))) = call_and_state(self.open, correlation) else { return };
         let Phase::Repairing(repair) = &read.phase else { return };
         if let Some((merged, seen)) = repair.outcome() {
             self.answer_read(correlation, &merged, seen);
@@ -332,7 +352,9 @@ impl Steps<'_, '_> {
 
     /// Compares all answers again when no more are expected, and repairs stale replicas.
     pub(super) fn repair_late_answers(&mut self, correlation: CorrelationId) {
-        let Some((call, State::Read(read))) = find(self.open, correlation) else { return };
+        let Some((call, State::Read(read))) = call_and_state(self.open, correlation) else {
+            return;
+        };
         if call.plan.repair == ReadRepair::Off || are_equivalent(call.readers.answers().values()) {
             return;
         }
@@ -349,13 +371,15 @@ impl Steps<'_, '_> {
         }
 
         for node in stale {
-            self.repair_replica(correlation, UNAWAITED, node, &merged);
+            self.repair_replica(correlation, Confirmation::Ignored, node, &merged);
         }
     }
 
     /// Answers with the merged object. `seen` is what the client knows of the key from now on.
     fn answer_read(&mut self, correlation: CorrelationId, merged: &Object, seen: Clock) {
-        let Some((call, State::Read(read))) = find(self.open, correlation) else { return };
+        let Some((call, State::Read(read))) = call_and_state(self.open, correlation) else {
+            return;
+        };
         // Only the values of the record are needed, so its key is left empty.
         let Record { values, has_concurrent_delete, .. } =
             record_of(Bytes::new(), merged, self.env.time.earliest);
@@ -369,16 +393,15 @@ impl Steps<'_, '_> {
         self.finish(correlation, Ok(reply));
     }
 
-    /// Sends a replica the merged object of the read `correlation`. The confirmation comes back under
-    /// `reply_correlation`, which is the same id if the read waits for it, and `UNAWAITED` if not.
+    /// Sends a stale replica the merged object of a read.
     pub(super) fn repair_replica(
         &mut self,
         correlation: CorrelationId,
-        reply_correlation: CorrelationId,
+        confirmation: Confirmation,
         node: NodeId,
         merged: &Object,
     ) {
-        let Some((call, _)) = find(self.open, correlation) else { return };
+        let Some((call, _)) = call_and_state(self.open, correlation) else { return };
         let key = call.plan.key.clone();
         let partition = call.plan.partition;
         self.env.out.event(EventKind::Repaired { replica: node, key: hash::of(&key) });
@@ -389,17 +412,20 @@ impl Steps<'_, '_> {
             // miss what this repair brings.
             self.replica.feed.push_repaired(self.env, &key, merged);
             let epoch = self.env.layout.epoch;
-            let message =
-                EventualMessage::Store { correlation: reply_correlation, epoch, key, object };
-            self.env.out.send(node, Some(partition), call.after, message);
+            let correlation = match confirmation {
+                Confirmation::Awaited => correlation,
+                Confirmation::Ignored => UNAWAITED,
+            };
+            let message = EventualMessage::Store { correlation, epoch, key, object };
+            self.env.out.send(node, Some(partition), call.depends_on, message);
             return;
         }
 
         // This node's own copy counts at once, because the answer waits until it is durable.
         if let Ok(at) = self.store_or_restore(&[(key, object)])
-            && let Some((call, State::Read(read))) = find(self.open, correlation)
+            && let Some((call, State::Read(read))) = call_and_state(self.open, correlation)
         {
-            call.after = call.after.max(at);
+            call.depends_on = call.depends_on.max(at);
             if let Phase::Repairing(repair) = &mut read.phase {
                 repair.confirm(node);
             }

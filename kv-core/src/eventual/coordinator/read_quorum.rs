@@ -39,7 +39,7 @@ pub(super) struct Readers {
     quorum: Quorum,
 
     /// While the partition moves, the set of owners that does not count for this read, but may for the next.
-    others: Option<Quorum>,
+    other_owners: Option<Quorum>,
 
     /// When all readers but the spare ones were asked.
     asked_at: Mono,
@@ -77,15 +77,14 @@ impl Shortfall {
 impl Readers {
     /// Chooses the readers of a partition, and how many of them must answer.
     pub(super) fn choose(env: &Env<'_>, me: NodeId, plan: &Plan) -> Self {
-        let Plan { quorums, partition, .. } = *plan;
-        // `counted` keeps only the first N owners if the request limits N.
-        let nodes = quorums.counted(env.layout.readers(partition));
+        let Plan { sizes, partition, .. } = *plan;
+        let nodes = sizes.counted_owners(env.layout.readers(partition));
         let count_reachable =
             || nodes.iter().filter(|node| env.peers.reachable().contains(node)).count() as u64;
 
         // The need is usually R. It can be higher while a move reduces the number of replicas.
         let mut need =
-            env.layout.answers_needed_for_read(quorums.read, quorums.write).min(nodes.len() as u64);
+            env.layout.answers_needed_for_read(sizes.read, sizes.write).min(nodes.len() as u64);
         // The read before a sloppy write needs only the owners that are up. Otherwise, a key that has no value yet
         // could not be written: the nodes that stand in for its owners cannot confirm that it has none.
         if plan.sloppy && plan.prepares_write() {
@@ -94,17 +93,17 @@ impl Readers {
         // A put that may go on with W answers does not wait for readers that are down. With R = 3, W = 1 and two
         // readers up, it needs two answers.
         if plan.may_cut_read_short() {
-            need = need.min(quorums.write.max(count_reachable()));
+            need = need.min(sizes.write.max(count_reachable()));
         }
 
         let stand_ins = plan.stand_ins(env);
-        let others = env.layout.other_readers(partition).map(|nodes| {
-            let nodes = quorums.counted(nodes);
-            let need = quorums.read.min(nodes.len() as u64);
+        let other_owners = env.layout.other_readers(partition).map(|nodes| {
+            let nodes = sizes.counted_owners(nodes);
+            let need = sizes.read.min(nodes.len() as u64);
             Quorum { nodes, need, stand_ins: stand_ins.clone() }
         });
         let quorum = Quorum { nodes, need, stand_ins };
-        Self { me, quorum, others, asked_at: env.now.mono, ..Self::default() }
+        Self { me, quorum, other_owners, asked_at: env.now.mono, ..Self::default() }
     }
 
     /// The readers that restore this node's damaged copy. All of `nodes` but this node must answer.
@@ -116,14 +115,14 @@ impl Readers {
 
     /// When the read before a put is cut short. `None` for other reads, and if W answers are enough already.
     pub(super) fn cut_short_at(&self, plan: &Plan) -> Option<Mono> {
-        let needs_more = plan.quorums.write < self.quorum.need;
+        let needs_more = plan.sizes.write < self.quorum.need;
         if plan.may_cut_read_short() && needs_more { plan.put_reads_until } else { None }
     }
 
     /// Lets W answers be enough. The put then does not replace a version that all these answers lack, but becomes its
     /// sibling.
     pub(super) fn cut_short(&mut self, plan: &Plan) {
-        self.quorum.need = plan.quorums.write;
+        self.quorum.need = plan.sizes.write;
     }
 
     /// Refuses a read that cannot reach its quorums.
@@ -151,19 +150,20 @@ impl Readers {
         self.shortfall(owner_reads, |node| self.has_answered(*node)).is_none()
     }
 
-    /// What the quorum would lack if exactly those nodes answered for which `among` is true.
+    /// What the quorum would lack if exactly those nodes answered for which `answers` is true.
     ///
     /// `owner_reads` of the answers must come from owners, not stand-ins. A lack of those is reported first.
-    fn shortfall(&self, owner_reads: u64, among: impl Fn(&NodeId) -> bool) -> Option<Shortfall> {
+    fn shortfall(&self, owner_reads: u64, answers: impl Fn(&NodeId) -> bool) -> Option<Shortfall> {
         let owners_needed = owner_reads.min(self.quorum.nodes.len() as u64);
-        let of_owners = Shortfall::of(self.quorum.count_owners(&among), owners_needed);
-        let of_all = Shortfall::of(self.quorum.count(&among), self.quorum.need);
+        let of_owners = Shortfall::of(self.quorum.count_owners(&answers), owners_needed);
+        let of_all = Shortfall::of(self.quorum.count(&answers), self.quorum.need);
         of_owners.or(of_all)
     }
 
     /// The quorum, if it is the only one and has no stand-ins.
-    pub(super) fn plain_quorum(&self) -> Option<&Quorum> {
-        let is_plain = self.others.is_none() && self.quorum.stand_ins.nodes().next().is_none();
+    pub(super) fn single_strict_quorum(&self) -> Option<&Quorum> {
+        let is_plain =
+            self.other_owners.is_none() && self.quorum.stand_ins.nodes().next().is_none();
         if is_plain { Some(&self.quorum) } else { None }
     }
 }
@@ -182,12 +182,12 @@ impl Readers {
     /// All nodes that are asked, each once.
     pub(super) fn asked(&self) -> impl Iterator<Item = NodeId> {
         let readers = self.quorum.nodes.iter().filter(|node| !self.is_spare(**node));
-        let others = self
-            .others
+        let other_owners = self
+            .other_owners
             .iter()
             .flat_map(|quorum| &quorum.nodes)
             .filter(|node| !self.quorum.nodes.contains(node));
-        readers.chain(others).copied().chain(self.quorum.stand_ins.nodes())
+        readers.chain(other_owners).copied().chain(self.quorum.stand_ins.nodes())
     }
 
     pub(super) fn is_asked(&self, node: NodeId) -> bool {
@@ -296,7 +296,7 @@ impl Readers {
     ///
     /// Each answer also has a *partition clock*, which covers the writes that its replica has seen in the partition.
     /// These clocks are included, because only they know of deletes whose tombstones are gone.
-    pub(super) fn seen_in(&self, merged: &Object) -> Clock {
+    pub(super) fn clock_for_client(&self, merged: &Object) -> Clock {
         let mut seen = merged.clock().clone();
         for copy in self.answers.values() {
             seen.merge(&copy.seen);
@@ -312,9 +312,9 @@ impl Readers {
 
     /// Whether the other owners of a moving partition need no repair. Call this only if no answer is stale. They need
     /// none if a quorum of them has answered, or if the key does not exist at all.
-    pub(super) fn others_hold(&self, merged: &Object) -> bool {
+    pub(super) fn is_held_by_other_owners(&self, merged: &Object) -> bool {
         let is_met = |quorum: &Quorum| quorum.need <= quorum.count(|node| self.has_answered(*node));
-        self.others.as_ref().is_none_or(is_met) || merged.is_equivalent_to(&Object::default())
+        self.other_owners.as_ref().is_none_or(is_met) || merged.is_equivalent_to(&Object::default())
     }
 
     /// Begins a repair. The readers that have answered and are not `stale` hold the object already.
@@ -326,7 +326,7 @@ impl Readers {
     ) -> BlockingRepair {
         let mut holders = BTreeSet::new();
         holders.extend(self.answers.keys().filter(|node| !stale.contains(node)));
-        let quorums = [&self.quorum].into_iter().chain(&self.others).cloned().collect();
+        let quorums = [&self.quorum].into_iter().chain(&self.other_owners).cloned().collect();
         BlockingRepair { merged, seen, holders, quorums }
     }
 

@@ -5,13 +5,14 @@
 //! reply is sent. Like any operation, it is identified by its correlation id.
 //!
 //! Damage shows when a copy is loaded. So this file also has the two steps that load a copy for another node,
-//! [`Steps::store_or_restore`] and [`Steps::fetch_or_restore`]. They start a restore if the copy cannot be read.
+//! [`ActiveCoordinator::store_or_restore`] and [`ActiveCoordinator::fetch_or_restore`]. They start a restore if the
+//! copy cannot be read.
 
 use bytes::Bytes;
 
-use super::Steps;
-use super::operation::{Operation, Phase, Purpose, QuorumCall, Read, State, find};
+use super::operation::{Operation, Phase, Purpose, QuorumCall, Read, State, call_and_state};
 use super::plan::Plan;
+use super::{ActiveCoordinator, Timeout};
 use crate::eventual::objects::load;
 use crate::eventual::replica::answers::Sender;
 use crate::eventual::replica::changes::Failure;
@@ -23,7 +24,7 @@ use crate::model::request::eventual::{EventualRequest, QuorumOptions};
 use crate::model::version::Object;
 use crate::requests::Origin;
 
-impl Steps<'_, '_> {
+impl ActiveCoordinator<'_, '_> {
     /// Starts to restore a key that this node should hold but cannot read. Does nothing if the key is being restored
     /// already, or too many others are.
     pub(crate) fn restore(&mut self, key: &Bytes) {
@@ -32,9 +33,13 @@ impl Steps<'_, '_> {
         }
 
         let request = EventualRequest::Get { key: key.clone(), options: QuorumOptions::default() };
-        let Ok((call, _)) =
-            QuorumCall::new(self.env, Origin::Nobody, &request, None, ReplyLimit::ANY)
-        else {
+        let Ok((call, _)) = QuorumCall::new(
+            self.env,
+            Origin::Nobody,
+            &request,
+            Timeout::AsRequested,
+            ReplyLimit::ANY,
+        ) else {
             return;
         };
 
@@ -67,11 +72,15 @@ impl Steps<'_, '_> {
         reply_limit: Option<ReplyLimit>,
         digest: Option<u64>,
     ) {
-        if self.replica.on_fetch(self.env, sender, key, reply_limit, digest).is_err() {
-            self.restore(key);
-            if !self.replica.restores.wait(key, sender) {
-                self.replica.refuse_fetch(self.env, sender, key, Refusal::Unreadable);
-            }
+        let answered = self.replica.on_fetch(self.env, sender, key, reply_limit, digest);
+        if answered.is_ok() {
+            return;
+        }
+
+        self.restore(key);
+        let is_waiting = self.replica.restores.wait(key, sender);
+        if !is_waiting {
+            self.replica.refuse_fetch(self.env, sender, key, Refusal::Unreadable);
         }
     }
 
@@ -109,10 +118,10 @@ impl Steps<'_, '_> {
                 && operation.call.readers.awaits(self.replica.id())
         };
         for correlation in self.open.select(|operation| lacks_own_copy(operation)) {
-            let Some((call, _)) = find(self.open, correlation) else { continue };
+            let Some((call, _)) = call_and_state(self.open, correlation) else { continue };
             let Ok(found) = load(self.env, call.plan.partition, key) else { return };
             call.add_own_copy(self.replica, found);
-            self.check_read(correlation);
+            self.continue_read(correlation);
         }
     }
 }

@@ -11,12 +11,12 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::mem;
 
-use super::Steps;
-use super::operation::{Operation, Purpose, QuorumCall, State, find};
+use super::operation::{Operation, Purpose, QuorumCall, State, call_and_state};
 use super::plan::Plan;
 use super::stand_ins::StandIns;
 use super::write::reads_first;
-use super::write_quorum::skipped_replica;
+use super::write_quorum::owner_to_skip;
+use super::{ActiveCoordinator, Timeout};
 use crate::eventual::{Env, Outcome};
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::{LogPosition, NodeId, PartitionId};
@@ -31,10 +31,10 @@ use crate::requests::{Origin, rules};
 enum Route {
     Here,
     At(NodeId),
-    Refuse(Unavailable),
+    Nowhere(Unavailable),
 }
 
-impl Steps<'_, '_> {
+impl ActiveCoordinator<'_, '_> {
     /// Starts a write, or forwards its request if another node must coordinate it.
     ///
     /// `writes` are the writes in `request`. The request itself is needed only for forwarding.
@@ -48,20 +48,20 @@ impl Steps<'_, '_> {
         match choose_route(self.env, self.replica.id(), &call, &writes) {
             Route::Here => self.coordinate(correlation, call, writes),
             Route::At(to) => {
-                if !rules::may_forward(self.env.peers, to, call.bytes) {
+                if !rules::may_forward(self.env.peers, to, call.value_bytes) {
                     return self.refuse(call.origin, RequestError::Busy);
                 }
                 forward(self.env, correlation, &call.plan, request, to);
                 let state = State::Forwarded { writes, to, refused: Vec::new() };
                 self.open.insert(correlation, Box::new(Operation { call, state }));
             }
-            Route::Refuse(cause) => call.answer(self.env.out, Err(cause.into())),
+            Route::Nowhere(cause) => call.answer(self.env.out, Err(cause.into())),
         }
     }
 
     /// Starts a write that this node coordinates.
     fn coordinate(&mut self, correlation: CorrelationId, call: QuorumCall, writes: Vec<KeyWrite>) {
-        if is_overloaded(self.env, &call.plan, call.bytes) {
+        if is_overloaded(self.env, &call.plan, call.value_bytes) {
             return self.refuse(call.origin, RequestError::Busy);
         }
 
@@ -77,13 +77,13 @@ impl Steps<'_, '_> {
 
     /// Ends a write with an error. But if a full or damaged disk is the cause, and the client has asked this node,
     /// forwards the write to another owner instead. `refused` lists the owners that have been tried.
-    pub(super) fn pass_on_or_fail(
+    pub(super) fn forward_or_fail(
         &mut self,
         correlation: CorrelationId,
         error: RequestError,
         refused: Vec<NodeId>,
     ) {
-        let Some((call, state)) = find(self.open, correlation) else { return };
+        let Some((call, state)) = call_and_state(self.open, correlation) else { return };
 
         let may_forward = is_disk_error(&error)
             && matches!(call.origin, Origin::Client(_))
@@ -125,21 +125,28 @@ impl Steps<'_, '_> {
             Ok(reply) => self.finish(correlation, Ok(reply)),
             Err(error) => {
                 let refused = [refused.as_slice(), &[from]].concat();
-                self.pass_on_or_fail(correlation, error, refused);
+                self.forward_or_fail(correlation, error, refused);
             }
         }
     }
 
     /// Starts a write again if the message that forwarded it never left, unless its client has stopped waiting.
     pub(crate) fn on_unsent(&mut self, peer: NodeId, message: EventualMessage) {
-        // Only a forwarded write is started again. `Origin::Nobody` means that its client has gone.
         let EventualMessage::Forward { correlation, request, .. } = message else { return };
-        if self.open.get(&correlation).is_some_and(|operation| operation.is_forwarded_to(peer))
-            && let Some(operation) = self.open.remove(&correlation)
-            && operation.call.origin != Origin::Nobody
-        {
+        if !self.open.get(&correlation).is_some_and(|operation| operation.is_forwarded_to(peer)) {
+            return;
+        }
+
+        let Some(operation) = self.open.remove(&correlation) else { return };
+        let is_client_waiting = operation.call.origin != Origin::Nobody;
+        if is_client_waiting {
             let time_left = operation.call.plan.deadline - self.env.now.mono;
-            self.start(operation.call.origin, *request, Some(time_left), ReplyLimit::ANY);
+            self.start_with_timeout(
+                operation.call.origin,
+                *request,
+                Timeout::Remaining(time_left),
+                ReplyLimit::ANY,
+            );
         }
     }
 }
@@ -152,32 +159,33 @@ fn choose_route(env: &Env<'_>, me: NodeId, call: &QuorumCall, writes: &[KeyWrite
     // While a partition moves to new owners, an old owner still gets its writes, but should not coordinate them. A
     // coordinator records its writes in its *partition clock*, the version vector of all writes that it has seen there.
     // The old owner may have handed that clock over already, so the new owners' clocks would never cover later writes.
-    let is_leaving = env.layout.moving.is_some()
+    let is_giving_up_partition = env.layout.moving.is_some()
         && matches!(call.origin, Origin::Client(_))
         && !env.layout.owners(partition).contains(&me)
         && other_owner().is_some();
     // The writers are the owners and, during a move, the old owners.
-    if env.layout.writers(partition).contains(&me) && !is_leaving {
+    if env.layout.writers(partition).contains(&me) && !is_giving_up_partition {
         return Route::Here;
     }
 
     // A stand-in coordinates only while all owners are down. Even then, it cannot take a delete without a context,
     // because only an owner knows which values there are to remove.
-    let needs_owner = writes.iter().any(|write| write.value.is_none() && reads_first(write));
+    let has_delete_without_context =
+        writes.iter().any(|write| write.value.is_none() && reads_first(write));
     let owner = other_owner();
-    let stand_ins =
-        if owner.is_some() || needs_owner { StandIns::default() } else { call.plan.stand_ins(env) };
+    let may_use_stand_in = owner.is_none() && !has_delete_without_context;
+    let stand_ins = if may_use_stand_in { call.plan.stand_ins(env) } else { StandIns::default() };
     if stand_ins.contains(me) {
         return Route::Here;
     }
 
     // A write that another node has forwarded is never forwarded again.
     if let Origin::Peer(..) = call.origin {
-        return Route::Refuse(Unavailable::NotOwner);
+        return Route::Nowhere(Unavailable::NotOwner);
     }
     match owner.or_else(|| stand_ins.nodes().next()) {
         Some(node) => Route::At(node),
-        None => Route::Refuse(Unavailable::NoOwner),
+        None => Route::Nowhere(Unavailable::NoOwner),
     }
 }
 
@@ -228,7 +236,6 @@ fn is_overloaded(env: &Env<'_>, plan: &Plan, bytes: u64) -> bool {
     // Only the owners that will get the write count. A much slower one is skipped: the write is kept for it as a
     // *hint*, and delivered later.
     rules::must_wait(env.store, env.peers, Size::of(bytes), |node| {
-        env.layout.writers(plan.partition).contains(&node)
-            && skipped_replica(env, plan) != Some(node)
+        env.layout.writers(plan.partition).contains(&node) && owner_to_skip(env, plan) != Some(node)
     })
 }

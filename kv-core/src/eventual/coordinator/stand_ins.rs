@@ -20,14 +20,14 @@ pub(super) struct Quorum {
 }
 
 impl Quorum {
-    /// How many owners have confirmed, in person or through a stand-in. `among` says whether a node has confirmed.
-    pub(super) fn count(&self, among: impl Fn(&NodeId) -> bool) -> u64 {
-        self.stand_ins.count(&self.nodes, among)
+    /// How many owners have confirmed, in person or through a stand-in.
+    pub(super) fn count(&self, has_confirmed: impl Fn(&NodeId) -> bool) -> u64 {
+        self.stand_ins.count(&self.nodes, has_confirmed)
     }
 
     /// Like [`Self::count`], without the stand-ins.
-    pub(super) fn count_owners(&self, among: impl Fn(&NodeId) -> bool) -> u64 {
-        StandIns::default().count(&self.nodes, among)
+    pub(super) fn count_owners(&self, has_confirmed: impl Fn(&NodeId) -> bool) -> u64 {
+        StandIns::default().count(&self.nodes, has_confirmed)
     }
 }
 
@@ -45,29 +45,31 @@ impl StandIns {
     /// Chooses the next members on the ring that can be reached.
     pub(super) fn choose(env: &Env<'_>, partition: PartitionId) -> Self {
         let owners = env.layout.writers(partition);
-        let is_free =
+        let can_stand_in =
             |node: &NodeId| env.peers.reachable().contains(node) && !owners.contains(node);
         // Without a limit, the list has all members, in the order in which the partition prefers them.
-        let all = env.layout.ring.preference_list(partition, u64::MAX);
-        let free = all
+        let members = env.layout.ring.preference_list(partition, u64::MAX);
+        let candidates = members
             .into_iter()
-            .filter(is_free)
+            .filter(can_stand_in)
             .flat_map(|node| core::iter::repeat_n(node, owners_per_stand_in()));
 
-        // If the free members run out, the remaining owners get no stand-in.
+        // If the candidates run out, the remaining owners get no stand-in.
         let down = owners.iter().filter(|owner| !env.peers.reachable().contains(owner));
-        Self(down.zip(free).map(|(&owner, node)| StandIn { owner, node }).collect())
+        Self(down.zip(candidates).map(|(&owner, node)| StandIn { owner, node }).collect())
     }
 
-    /// For how many of these owners `among` is true, either of the owner or of the node that stands in for it.
-    fn count(&self, owners: &[NodeId], among: impl Fn(&NodeId) -> bool) -> u64 {
-        let counts =
-            |owner: &NodeId| among(owner) || self.of(*owner).is_some_and(|node| among(&node));
-        owners.iter().filter(|owner| counts(owner)).count() as u64
+    /// How many of these owners have confirmed, either in person or through their stand-in.
+    fn count(&self, owners: &[NodeId], has_confirmed: impl Fn(&NodeId) -> bool) -> u64 {
+        let is_represented = |owner: &NodeId| {
+            has_confirmed(owner)
+                || self.standing_in_for(*owner).is_some_and(|node| has_confirmed(&node))
+        };
+        owners.iter().filter(|owner| is_represented(owner)).count() as u64
     }
 
     /// The node that stands in for an owner, if any.
-    fn of(&self, owner: NodeId) -> Option<NodeId> {
+    fn standing_in_for(&self, owner: NodeId) -> Option<NodeId> {
         let stand_in = self.0.iter().find(|stand_in| stand_in.owner == owner)?;
         Some(stand_in.node)
     }

@@ -24,14 +24,14 @@ const COPIES_MAX: usize = 50_000;
 
 /// The copies that one coordinator waits for, by write and owner. Correlation ids ascend, so the oldest write is first.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Unconfirmed(BTreeMap<(CorrelationId, NodeId), Awaited>);
+pub(super) struct Unconfirmed(BTreeMap<(CorrelationId, NodeId), AwaitedCopy>);
 
-/// One copy that an owner has yet to confirm. At `expires`, its keys become a hint for that owner.
+/// One copy that an owner has yet to confirm.
 #[derive(Clone, Debug)]
-struct Awaited {
+struct AwaitedCopy {
     partition: PartitionId,
     keys: Vec<Bytes>,
-    expires: Mono,
+    becomes_hint_at: Mono,
 }
 
 impl Unconfirmed {
@@ -44,17 +44,18 @@ impl Unconfirmed {
         write: &QuorumWrite,
         hints: &mut Hints,
     ) {
-        if !becomes_hint(env.settings) {
+        if !are_hints_kept(env.settings) {
             return;
         }
 
         let partition = plan.partition;
-        let expires = plan.deadline;
+        let becomes_hint_at = plan.deadline;
         for &owner in write.unconfirmed() {
             // The keys are copied, because each may be part of a much larger buffer.
             let keys: Vec<Bytes> = write.keys().map(|key| Bytes::copy_from_slice(key)).collect();
             if env.peers.can_reach(owner) {
-                self.0.insert((correlation, owner), Awaited { partition, keys, expires });
+                self.0
+                    .insert((correlation, owner), AwaitedCopy { partition, keys, becomes_hint_at });
             } else {
                 hints.remember(env, owner, partition, &keys);
             }
@@ -69,7 +70,7 @@ impl Unconfirmed {
     /// When the oldest copy becomes a hint. That is at once if there are too many.
     pub(super) fn next_deadline(&self) -> Option<Mono> {
         let oldest = self.0.values().next()?;
-        Some(if self.0.len() > COPIES_MAX { Mono::AT_ONCE } else { oldest.expires })
+        Some(if self.0.len() > COPIES_MAX { Mono::AT_ONCE } else { oldest.becomes_hint_at })
     }
 
     /// Turns the copies whose time is up into hints.
@@ -82,7 +83,7 @@ impl Unconfirmed {
     }
 
     /// Turns the copies that an owner has not confirmed into hints, because its link was lost.
-    pub(super) fn give_up(&mut self, env: &Env<'_>, peer: NodeId, hints: &mut Hints) {
+    pub(super) fn on_link_down(&mut self, env: &Env<'_>, peer: NodeId, hints: &mut Hints) {
         self.0.retain(|(_, owner), copy| {
             if *owner == peer {
                 hints.remember(env, peer, copy.partition, &copy.keys);
@@ -93,6 +94,6 @@ impl Unconfirmed {
 }
 
 /// Whether unconfirmed copies become hints. If not, there is no reason to wait for them.
-fn becomes_hint(settings: &Settings) -> bool {
+fn are_hints_kept(settings: &Settings) -> bool {
     settings.is_on(Setting::HintedHandoff) && !is_injected(Bug::UnconfirmedCopyForgotten)
 }

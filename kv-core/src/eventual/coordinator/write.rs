@@ -15,10 +15,10 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::mem;
 
-use super::Steps;
-use super::operation::{Operation, QuorumCall, State, find};
+use super::ActiveCoordinator;
+use super::operation::{Operation, QuorumCall, State, call_and_state};
 use super::plan::Plan;
-use super::write_quorum::{QuorumWrite, reachable_quorums, skipped_replica};
+use super::write_quorum::{QuorumWrite, owner_to_skip, reachable_quorums};
 use crate::eventual::Outcome;
 use crate::eventual::objects::poll_keys;
 use crate::eventual::replica::changes::Failure;
@@ -28,7 +28,15 @@ use crate::model::request::eventual::{Basis, EventualReply, EventualRequest, Key
 use crate::model::version::Context;
 use crate::requests::Origin;
 
-impl Steps<'_, '_> {
+/// Which earlier values a draft replaces.
+pub(super) enum Replaced {
+    /// Each of its writes has a context that says so.
+    AsInContexts,
+    /// The draft is a single write without a context. It replaces what its read has found at a quorum.
+    AsRead(Context),
+}
+
+impl ActiveCoordinator<'_, '_> {
     /// Writes at once, or first reads all keys that have no context, in parallel.
     pub(super) fn start_draft(
         &mut self,
@@ -37,7 +45,7 @@ impl Steps<'_, '_> {
         writes: Vec<KeyWrite>,
     ) {
         let options = call.plan.options(self.env.now.mono);
-        let unread: Vec<_> = writes
+        let keys_to_read: Vec<_> = writes
             .iter()
             .enumerate()
             .filter(|(_, write)| reads_first(write))
@@ -46,20 +54,25 @@ impl Steps<'_, '_> {
 
         let state = State::Draft { writes, receipt: self.new_receipt() };
         self.open.insert(correlation, Box::new(Operation { call, state }));
-        if unread.is_empty() {
-            return self.begin_write(correlation, None);
+        if keys_to_read.is_empty() {
+            return self.begin_write(correlation, Replaced::AsInContexts);
         }
 
-        // The result of each read comes back to `on_context`.
-        for (index, key) in unread {
+        // The result of each read comes back to `on_read_for_batch`.
+        for (index, key) in keys_to_read {
             let origin = Origin::Batch { correlation, write: index };
-            self.start(origin, EventualRequest::Get { key, options }, None, ReplyLimit::ANY);
+            self.start(origin, EventualRequest::Get { key, options }, ReplyLimit::ANY);
         }
     }
 
     /// Handles the result of the read for the write with this index in a batch. After the last read, writes the batch.
-    pub(super) fn on_context(&mut self, correlation: CorrelationId, index: usize, result: Outcome) {
-        let Some((_, State::Draft { writes, .. })) = find(self.open, correlation) else {
+    pub(super) fn on_read_for_batch(
+        &mut self,
+        correlation: CorrelationId,
+        index: usize,
+        result: Outcome,
+    ) {
+        let Some((_, State::Draft { writes, .. })) = call_and_state(self.open, correlation) else {
             return;
         };
 
@@ -67,7 +80,7 @@ impl Steps<'_, '_> {
             Ok(EventualReply::Read { context, .. }) => {
                 writes[index].basis = Basis::Context(context);
                 if !writes.iter().any(reads_first) {
-                    self.write_draft(correlation);
+                    self.write_batch_when_at_hand(correlation);
                 }
             }
             // If one read fails, the whole batch does.
@@ -77,22 +90,20 @@ impl Steps<'_, '_> {
 
     /// Writes a batch whose reads have ended. A compaction may have moved its keys out of memory meanwhile. The batch
     /// then waits for the disk, and this is called again.
-    pub(super) fn write_draft(&mut self, correlation: CorrelationId) {
-        let Some((call, State::Draft { writes, .. })) = find(self.open, correlation) else {
+    pub(super) fn write_batch_when_at_hand(&mut self, correlation: CorrelationId) {
+        let Some((call, State::Draft { writes, .. })) = call_and_state(self.open, correlation)
+        else {
             return;
         };
         let keys = writes.iter().map(|write| &write.key);
         if poll_keys(self.env, keys, &mut call.waits).is_ready() {
-            self.begin_write(correlation, None);
+            self.begin_write(correlation, Replaced::AsInContexts);
         }
     }
 
     /// Writes to the local copy, then asks the other owners to store the result.
-    ///
-    /// `seen` is set for a single write without a context: it is what the read quorum held, and so what the write
-    /// replaces. The writes of a batch each carry their own context.
-    pub(super) fn begin_write(&mut self, correlation: CorrelationId, seen: Option<Context>) {
-        let Some((call, state)) = find(self.open, correlation) else { return };
+    pub(super) fn begin_write(&mut self, correlation: CorrelationId, replaced: Replaced) {
+        let Some((call, state)) = call_and_state(self.open, correlation) else { return };
         let State::Draft { writes, receipt } = state else { return };
         let Plan { partition, limits, .. } = call.plan;
 
@@ -102,6 +113,10 @@ impl Steps<'_, '_> {
             Err(error) => return self.finish(correlation, Err(error)),
         };
 
+        let seen = match replaced {
+            Replaced::AsInContexts => None,
+            Replaced::AsRead(context) => Some(context),
+        };
         let (written, at) = match self.replica.write(self.env, partition, writes, seen, limits) {
             Ok(written) => written,
             Err(Failure { error, unreadable }) => {
@@ -110,16 +125,16 @@ impl Steps<'_, '_> {
                     self.restore(&key);
                 }
                 let refused_by = Vec::new();
-                return self.pass_on_or_fail(correlation, error, refused_by);
+                return self.forward_or_fail(correlation, error, refused_by);
             }
         };
-        call.after = call.after.max(at);
+        call.depends_on = call.depends_on.max(at);
 
         // Owners that are down get no write now. The coordinator keeps a *hint* for each: a note to send it the key
         // later. The same holds for an owner that is skipped because it is much slower than the others.
-        let skipped = skipped_replica(self.env, &call.plan);
+        let skipped = owner_to_skip(self.env, &call.plan);
         for (key, _) in &written.objects {
-            self.hints.remember_missed(self.env, partition, key);
+            self.hints.remember_for_unreachable_owners(self.env, partition, key);
             if let Some(owner) = skipped {
                 self.hints.remember(self.env, owner, partition, core::slice::from_ref(key));
             }
@@ -128,7 +143,7 @@ impl Steps<'_, '_> {
         let mut write = QuorumWrite::new(written, quorums, skipped, mem::take(receipt));
         write.ask(self.env, correlation, call, |node| Some(node) != skipped);
         *state = State::Write(write);
-        self.check_write(correlation);
+        self.answer_write_if_decided(correlation);
     }
 }
 

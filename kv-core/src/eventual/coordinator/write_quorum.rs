@@ -14,8 +14,8 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::Steps;
-use super::operation::{Phase, QuorumCall, Read, State, find};
+use super::ActiveCoordinator;
+use super::operation::{Phase, QuorumCall, Read, State, call_and_state};
 use super::plan::Plan;
 use super::stand_ins::{Quorum, StandIns};
 use crate::eventual::replica::changes::Written;
@@ -73,13 +73,13 @@ impl QuorumWrite {
         asked.iter().filter(|node| !acknowledged.contains(node) && !stand_ins.contains(node))
     }
 
-    /// Sends the objects to the owners and stand-ins that have not confirmed them, and for which `among` is true.
+    /// Sends the objects to the owners and stand-ins that have not confirmed them, and for which `should_ask` is true.
     pub(super) fn ask(
         &mut self,
         env: &mut Env<'_>,
         correlation: CorrelationId,
         call: &QuorumCall,
-        among: impl Fn(NodeId) -> bool,
+        should_ask: impl Fn(NodeId) -> bool,
     ) {
         // Take the stand-ins from the first quorum, which is that of the current owners.
         let stand_ins = || self.quorums.iter().take(1).flat_map(|quorum| quorum.stand_ins.nodes());
@@ -87,7 +87,10 @@ impl QuorumWrite {
 
         for node in env.layout.writers(call.plan.partition).into_iter().chain(stand_ins()) {
             let receipt = &mut self.receipt;
-            if receipt.acknowledged.contains(&node) || node == receipt.coordinator || !among(node) {
+            if receipt.acknowledged.contains(&node)
+                || node == receipt.coordinator
+                || !should_ask(node)
+            {
                 continue;
             }
 
@@ -99,7 +102,7 @@ impl QuorumWrite {
             }
 
             let message = self.message(correlation, env.layout.epoch);
-            env.out.send(node, Some(call.plan.partition), call.after, message);
+            env.out.send(node, Some(call.plan.partition), call.depends_on, message);
         }
     }
 
@@ -123,12 +126,12 @@ impl QuorumWrite {
         let may_confirm = |node: &NodeId| {
             asked.contains(node) && !self.refused.contains(node) && peers.may_answer(*node)
         };
-        self.has_quorums_among(|node| acknowledged.contains(node) || may_confirm(node))
+        self.would_have_quorums(|node| acknowledged.contains(node) || may_confirm(node))
     }
 
-    /// Whether all quorums would be met by the confirmations of the nodes for which `among` is true.
-    fn has_quorums_among(&self, among: impl Fn(&NodeId) -> bool) -> bool {
-        self.quorums.iter().all(|quorum| quorum.need <= quorum.count(&among))
+    /// Whether all quorums would be met by the confirmations of the nodes for which `confirms` is true.
+    fn would_have_quorums(&self, confirms: impl Fn(&NodeId) -> bool) -> bool {
+        self.quorums.iter().all(|quorum| quorum.need <= quorum.count(&confirms))
     }
 
     fn message(&self, correlation: CorrelationId, epoch: Epoch) -> EventualMessage {
@@ -158,7 +161,7 @@ impl QuorumWrite {
 
     /// Continues with the quorums of a new layout, in which the partition may have other owners.
     pub(super) fn follow_layout(&mut self, env: &Env<'_>, plan: &Plan) {
-        self.quorums = quorums(env, plan);
+        self.quorums = required_quorums(env, plan);
 
         // A node that has confirmed may have lost its disk since, and been admitted with a new one. Its confirmation
         // then no longer counts. An epoch is the number of a layout, and `since` is the epoch of the admission.
@@ -177,7 +180,7 @@ impl QuorumWrite {
             return Unavailable::TooFewAnswers.into();
         }
         let confirmed = self.receipt.acknowledged.len() as u32;
-        Unknown::WriteTimeout { confirmed, needed: plan.quorums.write as u32 }.into()
+        Unknown::WriteTimeout { confirmed, needed: plan.sizes.write as u32 }.into()
     }
 
     /// The answer, once the write has its quorums or can no longer get them.
@@ -207,13 +210,13 @@ impl QuorumWrite {
         let Receipt { asked, acknowledged, .. } = &self.receipt;
         let is_awaited = |node: &NodeId| asked.contains(node) && !self.refused.contains(node);
         invariant!(
-            self.has_quorums_among(|node| acknowledged.contains(node) || is_awaited(node)),
+            self.would_have_quorums(|node| acknowledged.contains(node) || is_awaited(node)),
             "a write waits only for replicas that it has asked"
         );
     }
 }
 
-impl Steps<'_, '_> {
+impl ActiveCoordinator<'_, '_> {
     /// Handles the answer of an owner or a stand-in that was asked to store an object, for a write or a read repair.
     pub(crate) fn on_stored(
         &mut self,
@@ -226,19 +229,19 @@ impl Steps<'_, '_> {
             self.unconfirmed.confirm(correlation, from);
         }
 
-        let Some((_, state)) = find(self.open, correlation) else { return };
+        let Some((_, state)) = call_and_state(self.open, correlation) else { return };
         match (state, refused) {
             (State::Write(write), None) => {
                 write.note_confirmed(from);
-                self.check_write(correlation);
+                self.answer_write_if_decided(correlation);
             }
             (State::Write(write), Some(Refusal::Full | Refusal::Busy | Refusal::Unreadable)) => {
                 write.note_refused(from);
-                self.check_write(correlation);
+                self.answer_write_if_decided(correlation);
             }
             (State::Read(Read { phase: Phase::Repairing(repair), .. }), None) => {
                 repair.confirm(from);
-                self.check_repair(correlation);
+                self.answer_if_repaired(correlation);
             }
             // The remaining refusal says that the node has a newer layout. The node also sends that layout, and the
             // write is then sent again.
@@ -247,8 +250,10 @@ impl Steps<'_, '_> {
     }
 
     /// Answers a write that has its quorums, or can no longer get them.
-    pub(super) fn check_write(&mut self, correlation: CorrelationId) {
-        let Some((call, State::Write(write))) = find(self.open, correlation) else { return };
+    pub(super) fn answer_write_if_decided(&mut self, correlation: CorrelationId) {
+        let Some((call, State::Write(write))) = call_and_state(self.open, correlation) else {
+            return;
+        };
         write.ask_skipped_if_needed(self.env, correlation, call);
         if let Some(result) = write.outcome(self.env.peers) {
             self.finish(correlation, result);
@@ -266,7 +271,7 @@ fn is_met(quorum: &Quorum, confirmed: &[NodeId]) -> bool {
 
 /// The quorums of a new write. Refuses the write, before anything has changed, if too few nodes are reachable.
 pub(super) fn reachable_quorums(env: &Env<'_>, plan: &Plan) -> Result<Vec<Quorum>, RequestError> {
-    let quorums = quorums(env, plan);
+    let quorums = required_quorums(env, plan);
     for quorum in &quorums {
         let reachable = quorum.count(|node| env.peers.reachable().contains(node));
         if reachable < quorum.need {
@@ -282,7 +287,7 @@ pub(super) fn reachable_quorums(env: &Env<'_>, plan: &Plan) -> Result<Vec<Quorum
 }
 
 /// The owner that a write leaves out because it is much slower than the others, if the write can do without it.
-pub(super) fn skipped_replica(env: &Env<'_>, plan: &Plan) -> Option<NodeId> {
+pub(super) fn owner_to_skip(env: &Env<'_>, plan: &Plan) -> Option<NodeId> {
     // `skipped` returns the member that is much slower than the others, if there is one and the closure agrees.
     env.peers.skipped(|slow| {
         let can_store = |node: &NodeId| {
@@ -292,18 +297,17 @@ pub(super) fn skipped_replica(env: &Env<'_>, plan: &Plan) -> Option<NodeId> {
         let is_met_without =
             |quorum: &Quorum| quorum.need.max(COPIES_WITHOUT_SKIPPED) <= quorum.count(can_store);
         env.layout.writers(plan.partition).contains(&slow)
-            && quorums(env, plan).iter().all(is_met_without)
+            && required_quorums(env, plan).iter().all(is_met_without)
     })
 }
 
 /// The sets of nodes that must confirm a write, each with how many of them must.
-fn quorums(env: &Env<'_>, plan: &Plan) -> Vec<Quorum> {
-    let sizes = plan.quorums;
+fn required_quorums(env: &Env<'_>, plan: &Plan) -> Vec<Quorum> {
+    let sizes = plan.sizes;
     let partition = plan.partition;
     let stand_ins = plan.stand_ins(env);
     let quorum = |nodes: Vec<NodeId>, need: u64, stand_ins| {
-        // A request may lower N, and then only the first N owners count.
-        let nodes = sizes.counted(nodes);
+        let nodes = sizes.counted_owners(nodes);
         Quorum { need: need.min(nodes.len() as u64), nodes, stand_ins }
     };
 

@@ -66,64 +66,71 @@ impl ArrivingClocks {
         waits: &mut Waits,
     ) {
         let correlation = versions.correlation;
-        // `covers` is the range of keys for which the list is complete. Without it, a missing key would prove nothing.
-        let Some(mut covered) = versions.covers.take() else { return };
+        // The message names the range of keys for which its list is complete. Otherwise, a missing key proves nothing.
+        let Some(mut listed_range) = versions.covers.take() else { return };
 
-        // Ignore a message from another move than the current one, or about a partition that does not exist.
-        if !is_copying_since(env.layout, epoch)
-            || env.layout.ring.partitions() <= versions.partition.0
-        {
+        let is_for_current_move = is_copying_since(env.layout, epoch);
+        let does_partition_exist = versions.partition.0 < env.layout.ring.partitions();
+        if !is_for_current_move || !does_partition_exist {
             return;
         }
 
         // If this message was handled before and had to wait for the disk, continue at the page where it stopped.
         let message = ClockMessageId { from, epoch, correlation };
-        if let Some(index) = self.unfinished.iter().position(|progress| progress.message == message)
-            && let Some(progress) = self.unfinished.remove(index)
-        {
-            covered.start = progress.next_key;
+        if let Some(progress) = self.take_progress(message) {
+            listed_range.start = progress.next_key;
         }
-        let mut rest = Covered { end: covered.end, ..Covered::all_from(covered.start) };
+        let mut remaining_keys =
+            Covered { end: listed_range.end, ..Covered::all_from(listed_range.start) };
 
         // Adopting the clock is safe only if this node still holds the objects that the member sent before the clock.
         // The check of the epoch ensures this: had this node lost its disk since, the copying would have begun anew, in
         // another epoch.
-        let is_adopted = adopt(env, replica, versions, &mut rest, waits);
+        let is_adopted = adopt(env, replica, versions, &mut remaining_keys, waits);
         if is_adopted {
             env.out.send(from, None, env.store.end(), EventualMessage::HandedOff { correlation });
         } else {
-            // Remember the progress. If the list is full, forget the oldest message first.
-            let excess = self.unfinished.len().saturating_sub(MESSAGES_MAX - 1);
-            self.unfinished.drain(..excess);
-            self.unfinished.push_back(Progress { message, next_key: rest.start });
+            self.keep_progress(Progress { message, next_key: remaining_keys.start });
         }
+    }
+
+    fn take_progress(&mut self, message: ClockMessageId) -> Option<Progress> {
+        let index = self.unfinished.iter().position(|progress| progress.message == message)?;
+        self.unfinished.remove(index)
+    }
+
+    /// Forgets the oldest message first if the list is full.
+    fn keep_progress(&mut self, progress: Progress) {
+        let excess = self.unfinished.len().saturating_sub(MESSAGES_MAX - 1);
+        self.unfinished.drain(..excess);
+        self.unfinished.push_back(progress);
     }
 }
 
-/// Adopts a clock, and removes the values that it shows to be deleted from the range of keys `rest`. Returns false if
-/// the disk prevents this. `rest` then begins at the first page that is not done.
+/// Adopts a clock, and removes the values that it shows to be deleted from the range of keys `remaining_keys`. Returns
+/// false if the disk prevents this. `remaining_keys` then begins at the first page that is not done.
 fn adopt(
     env: &mut Env<'_>,
     replica: &mut Replica,
     versions: Versions,
-    rest: &mut Covered,
+    remaining_keys: &mut Covered,
     waits: &mut Waits,
 ) -> bool {
-    let Versions { partition, seen: their_seen, objects, .. } = versions;
+    let Versions { partition, seen: their_clock, objects, .. } = versions;
     let theirs: BTreeMap<Bytes, Object> = objects.into_iter().collect();
-    let mut seen = replica.seen(partition);
-    seen.merge(&their_seen);
+    let mut merged_clock = replica.full_clock(partition);
+    merged_clock.merge(&their_clock);
 
     loop {
         // Pages get smaller if this message has had to wait for the disk many times.
         let limit = waits.step_size(env.settings.limit(BATCH_OBJECTS));
-        let page = replica.read_range(env, partition, rest, limit, waits);
+        let page = replica.read_range(env, partition, remaining_keys, limit, waits);
         let Poll::Ready(Some(Page { objects: mine, next })) = page else { return false };
 
         let mut changes = Changes::default();
         for (key, object) in &mine {
             let is_deleted = |dot| {
-                their_seen.covers(dot)
+                their_clock.covers(dot)
                     && !theirs.get(key).is_some_and(|listed| must_stay(dot, object, listed))
             };
             // `without` returns `Cow::Owned` only if it has taken out a value.
@@ -132,13 +139,13 @@ fn adopt(
             }
         }
 
-        let clock_change = ClockChange::set(seen.clone());
+        let clock_change = ClockChange::set(merged_clock.clone());
         if replica.write_with_clock(env, changes, partition, clock_change).is_err() {
             return false;
         }
 
         let Some(next) = next else { return true };
-        rest.start = next;
+        remaining_keys.start = next;
     }
 }
 

@@ -6,9 +6,9 @@
 //! 1. It sends the root hash of each partition that both own ([`Comparisons::compare_with_next_member`]).
 //! 2. The member answers with the hashes of the buckets, for the roots that differ ([`Comparisons::on_roots`]).
 //! 3. The node notes the buckets that differ ([`Comparisons::on_buckets`]). The cause may be a write that is still on
-//!    its way, so the node repeats steps 1 and 2 a little later. A difference that is found twice is *confirmed*.
+//!    its way, so the node repeats 1 and 2 a little later. A difference that is found twice is *confirmed*.
 //! 4. For a confirmed difference, the node sends a *listing*: the versions of its keys in those buckets, without values
-//!    ([`Comparisons::list_versions`]). In `exchange.rs`, both sides then send the objects that the other one lacks.
+//!    ([`Comparisons::continue_listing`]). In `exchange.rs`, both sides then send the objects that the other one lacks.
 //!
 //! Each root comes with `seen`, the sender's [partition clock](crate::eventual::replica::partition_clock): its record
 //! of the writes that it has seen in the partition. If the roots are equal, both hold the same values. The receiver
@@ -23,7 +23,7 @@ use core::task::Poll;
 use bytes::Bytes;
 
 use super::view::{ComparisonView, RepairView};
-use crate::eventual::replica::{Page, Replica, STEP_OBJECTS, merkle};
+use crate::eventual::replica::{OBJECTS_PER_STEP, Page, Replica, merkle};
 use crate::eventual::{Env, UNAWAITED};
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId, PartitionId};
@@ -45,17 +45,17 @@ const PARTITIONS_MAX: Limit = Limit { usual: 8, lowest: 2 };
 const BUCKETS_MAX: Limit = Limit { usual: 64, lowest: 4 };
 
 /// The most differences that the status of a node describes in detail.
-const SHOWN_DIFFERENCES_MAX: usize = 16;
+const DETAILED_DIFFERENCES_MAX: usize = 16;
 
 /// The progress of the comparisons on one node.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Comparisons {
     /// The member of the last comparison. The next one is with the member that has the next higher id.
-    last_peer: NodeId,
+    last_member: NodeId,
     /// The differences that were found once.
     unconfirmed: BTreeMap<(NodeId, PartitionId), UnconfirmedDifference>,
     /// All differences, confirmed or not. They are only shown in the status, and decide nothing.
-    shown: BTreeMap<(NodeId, PartitionId), ShownDifference>,
+    for_status: BTreeMap<(NodeId, PartitionId), DifferenceStatus>,
     /// The listings that other owners have yet to get.
     listings: VecDeque<Listing>,
     /// The disk reads that the first listing waits for.
@@ -78,7 +78,7 @@ struct UnconfirmedDifference {
 
 /// What the status shows about a partition of which another owner holds different values.
 #[derive(Clone, Debug)]
-struct ShownDifference {
+struct DifferenceStatus {
     since: Mono,
     bucket_count: usize,
     /// The buckets that differed in the latest comparison.
@@ -95,7 +95,7 @@ struct Listing {
     bucket_count: usize,
     differing: Vec<u32>,
     /// The first key that has not been listed.
-    next: Bytes,
+    next_key: Bytes,
 }
 
 impl Comparisons {
@@ -109,20 +109,20 @@ impl Comparisons {
 
     /// Makes this member the next to compare with, by pretending that the last one had the id just below.
     pub(super) fn set_next_member(&mut self, peer: NodeId) {
-        self.last_peer = NodeId(peer.0.wrapping_sub(1));
+        self.last_member = NodeId(peer.0.wrapping_sub(1));
     }
 
     /// Describes the differences for the node's status. The other fields of the view keep their defaults.
     pub(super) fn view(&self, now: Mono) -> RepairView {
-        let oldest = self.shown.values().map(|difference| difference.since).min();
+        let oldest = self.for_status.values().map(|difference| difference.since).min();
         let comparisons = self
-            .shown
+            .for_status
             .iter()
-            .take(SHOWN_DIFFERENCES_MAX)
+            .take(DETAILED_DIFFERENCES_MAX)
             .map(|(&(peer, partition), difference)| difference.view(peer, partition))
             .collect();
         RepairView {
-            differences: self.shown.len() as u64,
+            differences: self.for_status.len() as u64,
             oldest_difference: oldest.map(|since| now - since),
             comparisons,
             ..RepairView::default()
@@ -134,7 +134,7 @@ impl Comparisons {
         let is_member = |node: &NodeId| layout.members.contains_key(node);
         self.unconfirmed.retain(|(peer, _), _| is_member(peer));
         self.first_skipped.retain(|peer, _| is_member(peer));
-        self.shown.retain(|(peer, partition), _| {
+        self.for_status.retain(|(peer, partition), _| {
             let owners = layout.writers(*partition);
             owners.contains(peer) && owners.contains(&me)
         });
@@ -144,35 +144,37 @@ impl Comparisons {
     /// Compares with the reachable member after the last one, in the order of ids.
     pub(super) fn compare_with_next_member(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
         let others = || env.peers.reachable().iter().copied().filter(|node| *node != replica.id());
-        let next = others().find(|node| *node > self.last_peer);
+        let next = others().find(|node| *node > self.last_member);
         if let Some(peer) = next.or_else(|| others().next()) {
-            self.last_peer = peer;
+            self.last_member = peer;
             self.send_roots(env, replica, peer, |_| true);
         }
     }
 
-    /// Sends the roots of the partitions that both nodes own, and for which `among` is true.
+    /// Sends the roots of the partitions that both nodes own, and for which `is_wanted` is true.
     fn send_roots(
         &mut self,
         env: &mut Env<'_>,
         replica: &mut Replica,
         peer: NodeId,
-        among: impl Fn(PartitionId) -> bool,
+        is_wanted: impl Fn(PartitionId) -> bool,
     ) {
         let mut roots = Vec::new();
-        for (partition, tree) in replica.trees().iter().filter(|(partition, _)| among(*partition)) {
+        for (partition, tree) in
+            replica.trees().iter().filter(|(partition, _)| is_wanted(*partition))
+        {
             // The writers of a partition are its owners and, while it moves, its previous owners.
             let writers = env.layout.writers(partition);
             if !writers.contains(&replica.id()) || !writers.contains(&peer) {
                 continue;
             }
 
-            // The stored clock may lack this node's latest writes, which `replica.seen` adds. The other owner needs
+            // The stored clock may lack this node's latest writes, which `full_clock` adds. The other owner needs
             // those only while there are tombstones to remove.
             let seen = if tree.tombstones().is_empty() {
                 replica.stored_clock(partition).cloned().unwrap_or_default()
             } else {
-                replica.seen(partition)
+                replica.full_clock(partition)
             };
             roots.push(Root { partition, hash: tree.root(), seen });
         }
@@ -212,17 +214,17 @@ impl Comparisons {
         let first = self.first_skipped.get(&from).copied().unwrap_or_default();
         let (earlier, later) = roots.split_at(roots.partition_point(|root| root.partition < first));
 
-        let mut answered = 0;
+        let mut partitions_answered = 0;
         let mut skipped = None;
         for Root { partition, hash, seen } in later.iter().chain(earlier) {
             // A partition has no tree while that is being built. A later round compares it.
             let Some(tree) = replica.trees().get(*partition) else { continue };
             if tree.root() == *hash {
-                self.shown.remove(&(from, *partition));
+                self.for_status.remove(&(from, *partition));
                 self.unconfirmed.remove(&(from, *partition));
-                replica.note_equal(env, *partition, from, seen);
-            } else if answered < env.settings.limit(PARTITIONS_MAX) {
-                answered += 1;
+                replica.note_equal_root(env, *partition, from, seen);
+            } else if partitions_answered < env.settings.limit(PARTITIONS_MAX) {
+                partitions_answered += 1;
                 let bucket_count = env.settings.get(Setting::MerkleBuckets) as usize;
                 let partition = *partition;
                 let hashes = tree.buckets(bucket_count);
@@ -249,8 +251,7 @@ impl Comparisons {
     ) {
         let bucket_count = theirs.len();
         let Some(tree) = replica.trees().get(partition) else { return };
-        let is_valid_count = merkle::is_valid(bucket_count);
-        if !is_valid_count {
+        if !merkle::is_valid_bucket_count(bucket_count) {
             return;
         }
 
@@ -261,7 +262,7 @@ impl Comparisons {
             .collect();
         let earlier = self.unconfirmed.remove(&(from, partition));
         if differing.is_empty() {
-            self.shown.remove(&(from, partition));
+            self.for_status.remove(&(from, partition));
             return;
         }
 
@@ -276,10 +277,11 @@ impl Comparisons {
             differing.retain(differed_before);
         }
 
-        let since = self.shown.get(&(from, partition)).map_or(env.now.mono, |shown| shown.since);
-        let shown =
-            ShownDifference { since, bucket_count, differing: differing.clone(), confirmed };
-        self.shown.insert((from, partition), shown);
+        let since =
+            self.for_status.get(&(from, partition)).map_or(env.now.mono, |status| status.since);
+        let status =
+            DifferenceStatus { since, bucket_count, differing: differing.clone(), confirmed };
+        self.for_status.insert((from, partition), status);
 
         if !confirmed {
             let compare_at = Some(env.now.mono + SETTLING_TIME);
@@ -288,28 +290,39 @@ impl Comparisons {
             return;
         }
 
-        // Start a listing, unless this owner is getting one for the partition already. Buckets beyond the limit are
-        // left to a later comparison.
+        self.start_listing(env, from, partition, bucket_count, differing);
+    }
+
+    /// Queues a listing of the `differing` buckets, unless this owner is getting one for the partition already.
+    fn start_listing(
+        &mut self,
+        env: &mut Env<'_>,
+        from: NodeId,
+        partition: PartitionId,
+        bucket_count: usize,
+        mut differing: Vec<u32>,
+    ) {
+        // Buckets beyond the limit are left to a later comparison.
         differing.truncate(env.settings.limit(BUCKETS_MAX));
         env.out.event(EventKind::Differs { from, partition, buckets: differing.len() as u64 });
         let is_listed = |listing: &Listing| listing.peer == from && listing.partition == partition;
         if !self.listings.iter().any(is_listed) {
-            let next = Bytes::new();
-            let listing = Listing { peer: from, partition, bucket_count, differing, next };
+            let listing =
+                Listing { peer: from, partition, bucket_count, differing, next_key: Bytes::new() };
             self.listings.push_back(listing);
         }
     }
 
     /// Sends the next piece of the first listing, which then goes to the back of the queue. If that was its last piece,
     /// returns the owner that has got it, so that the caller can soon look for further differences with that owner.
-    pub(super) fn list_versions(
+    pub(super) fn continue_listing(
         &mut self,
         env: &mut Env<'_>,
         replica: &mut Replica,
     ) -> Option<NodeId> {
         let mut listing = self.listings.pop_front()?;
         let Listing { peer, partition, bucket_count, ref differing, .. } = listing;
-        let start = listing.next.clone();
+        let start = listing.next_key.clone();
         // The keys in the differing buckets, from `start` up to `end`, or to the end of the partition.
         let covered = |end| Covered {
             start: start.clone(),
@@ -319,8 +332,15 @@ impl Comparisons {
         };
 
         // `step_size` makes the piece smaller if its read has had to wait for the disk several times.
-        let limit = self.waits.step_size(env.settings.limit(STEP_OBJECTS));
-        let page = replica.read_range(env, partition, &covered(None), limit, &mut self.waits);
+        let limit = self.waits.step_size(env.settings.limit(OBJECTS_PER_STEP));
+        let to_end_of_partition = None;
+        let page = replica.read_range(
+            env,
+            partition,
+            &covered(to_end_of_partition),
+            limit,
+            &mut self.waits,
+        );
         let Poll::Ready(page) = page else {
             // The objects must first be fetched from the disk, so the next step tries again.
             self.listings.push_front(listing);
@@ -335,7 +355,7 @@ impl Comparisons {
         let versions = Versions {
             correlation: UNAWAITED,
             partition,
-            seen: replica.seen(partition),
+            seen: replica.full_clock(partition),
             objects: outlines.collect(),
             covers: Some(covered(end.clone())),
         };
@@ -345,13 +365,13 @@ impl Comparisons {
         replica.traffic.send(env, peer, Some(partition), after, AntiEntropy::Versions(versions));
 
         let Some(next) = end else { return Some(peer) };
-        listing.next = next;
+        listing.next_key = next;
         self.listings.push_back(listing);
         None
     }
 }
 
-impl ShownDifference {
+impl DifferenceStatus {
     fn view(&self, peer: NodeId, partition: PartitionId) -> ComparisonView {
         ComparisonView {
             peer,

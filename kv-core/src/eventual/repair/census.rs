@@ -28,23 +28,23 @@ use crate::model::version::Clock;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Census {
     /// The writes that were uncovered when the wait began. Ordinary comparisons cover most of them in time.
-    waiting: BTreeMap<PartitionId, Clock>,
+    uncovered: BTreeMap<PartitionId, Clock>,
     /// The rounds of anti-entropy since the wait began.
-    rounds: usize,
+    rounds_waited: usize,
     /// The census that waits for answers, if any. A new census replaces it, so a lost answer blocks nothing.
-    open: Option<Inquiry>,
+    open: Option<OpenCensus>,
 }
 
 /// A census that waits for answers.
 #[derive(Clone, Debug)]
-struct Inquiry {
+struct OpenCensus {
     correlation: CorrelationId,
     /// The number of the layout under which this node asked. Another layout makes the answers void.
     epoch: Epoch,
     /// How often this node had lost objects when it asked. A further loss makes the answers void.
-    losses: u64,
+    loss_count: u64,
     /// The members that have not answered.
-    awaited: BTreeSet<NodeId>,
+    unanswered: BTreeSet<NodeId>,
     /// The writes that each partition's clock may cover, according to the answers so far. Answers only reduce this.
     coverable: BTreeMap<PartitionId, Clock>,
 }
@@ -52,17 +52,18 @@ struct Inquiry {
 impl Census {
     /// Counts a round of anti-entropy, and begins a census if writes have been uncovered for too long.
     pub(super) fn on_round(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
-        self.waiting.retain(|partition, writes| !replica.stored_clock_includes(*partition, writes));
-        if self.waiting.is_empty() {
+        self.uncovered
+            .retain(|partition, writes| !replica.stored_clock_includes(*partition, writes));
+        if self.uncovered.is_empty() {
             // Begin a new wait, for the writes that the replica has found uncovered since the previous one began.
-            self.waiting = replica.take_uncovered();
-            self.rounds = 0;
+            self.uncovered = replica.take_uncovered();
+            self.rounds_waited = 0;
             return;
         }
 
         // Each round compares with one member. So after this many rounds, ordinary comparisons have had their chance.
-        self.rounds += 1;
-        if self.rounds > env.layout.members.len() && is_possible(env, replica.id()) {
+        self.rounds_waited += 1;
+        if self.rounds_waited > env.layout.members.len() && is_possible(env, replica.id()) {
             self.begin(env, replica);
         }
     }
@@ -72,13 +73,13 @@ impl Census {
         // A false context from a client can name this node's write 9, although it has made only 5. If a clock covered
         // 9, the writes 6 to 9 would count as deleted as soon as they are made. So this node takes its own future
         // writes out, and each member that answers does the same with its own.
-        let mut coverable = core::mem::take(&mut self.waiting);
+        let mut coverable = core::mem::take(&mut self.uncovered);
         for (partition, writes) in &mut coverable {
             replica.limit_to_used_counters(*partition, writes);
         }
 
-        let mut awaited: BTreeSet<NodeId> = env.layout.members.keys().copied().collect();
-        awaited.remove(&replica.id());
+        let mut unanswered: BTreeSet<NodeId> = env.layout.members.keys().copied().collect();
+        unanswered.remove(&replica.id());
 
         let correlation = replica.new_correlation();
         let epoch = env.layout.epoch;
@@ -86,14 +87,14 @@ impl Census {
             .iter()
             .map(|(partition, writes)| Uncovered { partition: *partition, writes: writes.clone() })
             .collect();
-        for &member in &awaited {
+        for &member in &unanswered {
             let partitions = partitions.clone();
             let request = AntiEntropy::Census { correlation, epoch, partitions };
             replica.traffic.send(env, member, None, LogPosition::START, request);
         }
 
-        let losses = replica.losses();
-        self.open = Some(Inquiry { correlation, epoch, losses, awaited, coverable });
+        let loss_count = replica.loss_count();
+        self.open = Some(OpenCensus { correlation, epoch, loss_count, unanswered, coverable });
 
         // In a cluster of one node, there is no answer to wait for.
         self.finish_if_complete(env, replica);
@@ -109,16 +110,20 @@ impl Census {
         correlation: CorrelationId,
         roots: Vec<Root>,
     ) {
-        let Some(inquiry) = &mut self.open else { return };
-        if inquiry.correlation != correlation || !inquiry.awaited.remove(&from) {
-            // The answer belongs to an earlier census, or has arrived twice.
+        let Some(census) = &mut self.open else { return };
+        let is_for_earlier_census = census.correlation != correlation;
+        if is_for_earlier_census {
+            return;
+        }
+        let is_first_answer = census.unanswered.remove(&from);
+        if !is_first_answer {
             return;
         }
 
-        // A partition that the answer leaves out does not get into `confirmed`, and so drops out of the census.
-        let mut confirmed = BTreeMap::new();
+        // A partition that the answer leaves out does not get into `still_coverable`, and so drops out of the census.
+        let mut still_coverable = BTreeMap::new();
         for root in roots {
-            let Some(mut writes) = inquiry.coverable.remove(&root.partition) else { continue };
+            let Some(mut writes) = census.coverable.remove(&root.partition) else { continue };
             // A tree that is being built again may have lost writes, so the partition waits for the next census.
             let Some(tree) = replica.trees().get(root.partition) else { continue };
             // Equal roots mean equal values. A member that is no owner lists only the partitions it holds nothing of.
@@ -130,26 +135,26 @@ impl Census {
 
             // The member returns the writes that were asked about, without those that it has yet to make.
             writes.intersect(&root.seen);
-            confirmed.insert(root.partition, writes);
+            still_coverable.insert(root.partition, writes);
         }
-        inquiry.coverable = confirmed;
+        census.coverable = still_coverable;
 
         self.finish_if_complete(env, replica);
     }
 
     /// Once all members have answered, adds the writes that remain to the partition clocks.
     fn finish_if_complete(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
-        let Some(inquiry) = self.open.take_if(|inquiry| inquiry.awaited.is_empty()) else { return };
+        let Some(census) = self.open.take_if(|census| census.unanswered.is_empty()) else { return };
         let are_answers_void =
-            inquiry.epoch != env.layout.epoch || inquiry.losses != replica.losses();
+            census.epoch != env.layout.epoch || census.loss_count != replica.loss_count();
         if are_answers_void {
             return;
         }
 
-        for (partition, writes) in inquiry.coverable {
+        for (partition, writes) in census.coverable {
             let is_owner = env.layout.owners(partition).contains(&replica.id());
             if is_owner && replica.trees().get(partition).is_some() {
-                replica.cover(env, partition, &writes);
+                replica.add_to_stored_clock(env, partition, &writes);
             }
         }
     }

@@ -64,7 +64,7 @@ struct Recovery {
     /// The disk reads for this node's own part of the page, which it reads once the others have answered.
     waits: Waits,
     /// When to give up.
-    expires: Mono,
+    deadline: Mono,
     /// This node's partition clock from before the recovery. It still says which writes were replaced in the pages that
     /// are not damaged.
     my_clock: Clock,
@@ -73,11 +73,11 @@ struct Recovery {
     /// Whether this node has been no owner of the partition at some time during the recovery. If so, it neither uses
     /// nor adopts a clock. A node that is no owner removes its objects once the owners have them, and a clock that
     /// covered those writes would declare them deleted.
-    is_unowned: bool,
+    was_ever_unowned: bool,
 }
 
 /// What one owner holds of a page, and its partition clock.
-struct Holding {
+struct PageCopy {
     objects: BTreeMap<Bytes, Object>,
     seen: Clock,
 }
@@ -92,13 +92,13 @@ impl Recovery {
 
     /// Takes in the clocks of a page's answers, and returns how that page changes this node's clock. The first page
     /// discards the clock, and the last page adopts that of the others.
-    fn advance_clock(&mut self, answers: &[ScanPart], is_last_page: bool) -> ClockChange {
+    fn clock_change_for_page(&mut self, answers: &[ScanPart], is_last_page: bool) -> ClockChange {
         // Keep only the clocks that come with the first page. A later clock may cover new writes to pages that this
         // node has copied already, and would declare those writes deleted.
         let is_first_page = self.their_clock.is_none();
         let their_clock = self.their_clock.get_or_insert_with(|| merge_clocks(answers));
 
-        let adopts_clock = is_last_page && !self.is_unowned && !their_clock.is_empty();
+        let adopts_clock = is_last_page && !self.was_ever_unowned && !their_clock.is_empty();
         ClockChange {
             loss: is_first_page.then_some(Loss::AnyWrites),
             new_clock: adopts_clock.then(|| their_clock.clone()),
@@ -118,13 +118,13 @@ impl Recoveries {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Mono> {
-        self.current.as_ref().map(|current| current.expires)
+        self.current.as_ref().map(|current| current.deadline)
     }
 
     /// Drops the recovery if the other owners or the disk have taken too long. The damage is found again when the
     /// partition's Merkle tree is built.
     pub(super) fn give_up_if_late(&mut self, now: Mono) {
-        self.current.take_if(|current| current.expires <= now);
+        self.current.take_if(|current| current.deadline <= now);
     }
 
     /// Begins to recover the next damaged partition, if there is one and its other owners can be reached.
@@ -133,9 +133,9 @@ impl Recoveries {
             return;
         }
 
-        // A partition that cannot be recovered now is found again when its Merkle tree is built.
+        // If `request_page` drops the recovery, the damage is found again when the partition's Merkle tree is built.
         if let Some(partition) = self.damaged.pop_first() {
-            let (my_clock, _) = replica.seen_for_reads(partition);
+            let (my_clock, _) = replica.clock_for_reads(partition);
             let recovery = Recovery { partition, my_clock, ..Recovery::default() };
             self.request_page(env, replica, recovery);
         }
@@ -145,7 +145,7 @@ impl Recoveries {
     ///
     /// - The page waits for an owner for which `may_have_lost_request` is true. That owner's answer may never come.
     /// - All owners have answered, and the page waits for this node's disk. Their answers may be outdated by now.
-    pub(super) fn repeat(
+    pub(super) fn request_page_again(
         &mut self,
         env: &mut Env<'_>,
         replica: &mut Replica,
@@ -167,7 +167,7 @@ impl Recoveries {
         // While the partition moves, these are its old and its new owners.
         let mut others = env.layout.writers(partition);
         if !others.contains(&replica.id()) {
-            recovery.is_unowned = true;
+            recovery.was_ever_unowned = true;
             recovery.my_clock = Clock::default();
         }
         others.retain(|node| *node != replica.id());
@@ -180,7 +180,7 @@ impl Recoveries {
         }
 
         recovery.correlation = replica.new_correlation();
-        recovery.expires = env.now.mono + TIMEOUT;
+        recovery.deadline = env.now.mono + TIMEOUT;
         // The request is that of a scan, from the start of the page to the end of the partition.
         let range = ScanRange {
             reply_limit: None,
@@ -221,7 +221,8 @@ impl Recoveries {
         part: ScanPart,
     ) {
         let Some(current) = &mut self.current else { return };
-        if current.awaited.remove(&from) {
+        let was_awaited = current.awaited.remove(&from);
+        if was_awaited {
             current.answers.push(part);
         }
         if let Some(recovery) = self.current.take_if(|current| current.awaited.is_empty()) {
@@ -255,19 +256,19 @@ impl Recoveries {
         });
         let Poll::Ready(my_page) = my_page else {
             // Wait for the disk, which gets as much time as the other owners had.
-            self.current = Some(Recovery { expires: env.now.mono + TIMEOUT, ..recovery });
+            self.current = Some(Recovery { deadline: env.now.mono + TIMEOUT, ..recovery });
             return;
         };
 
         let answers = core::mem::take(&mut recovery.answers);
         let is_last_page = page_end.is_none();
-        let clock_change = recovery.advance_clock(&answers, is_last_page);
+        let clock_change = recovery.clock_change_for_page(&answers, is_last_page);
 
         // Of a damaged page, this node keeps what it can still read. It uses no clock there, because it cannot tell a
         // write that was replaced from one that is lost.
         let is_damaged = my_page.is_err();
         let mine = match my_page {
-            Ok(objects) => Holding { objects, seen: recovery.my_clock.clone() },
+            Ok(objects) => PageCopy { objects, seen: recovery.my_clock.clone() },
             Err(fault) => {
                 env.out.read_fault(&fault);
                 let Ok(objects) = read_objects(env.store, &*env.disk, &range, OnDamage::Skip)
@@ -275,7 +276,7 @@ impl Recoveries {
                     // The node lacks the resources to read its disk. It tries again later.
                     return;
                 };
-                Holding { objects, seen: Clock::default() }
+                PageCopy { objects, seen: Clock::default() }
             }
         };
         let before = mine.objects.clone();
@@ -289,11 +290,11 @@ impl Recoveries {
         if is_damaged {
             // Suppose that a key was unreadable here, and the others have deleted it. That key has now changed, but it
             // is in neither `before` nor `objects`. So the *feed*, the list of changed keys that watches read, would
-            // lack it. `interrupt` tells the watches that they may have missed changes.
-            replica.feed.interrupt();
+            // lack it. A gap tells the watches that they may have missed changes.
+            replica.feed.mark_gap();
         }
         let changed: Vec<Bytes> = changed_keys(&before, &objects).cloned().collect();
-        record_recovered(env, replica, partition, &changed);
+        add_to_feeds(env, replica, partition, &changed);
 
         match page_end {
             Some(start) => self.request_page(env, replica, Recovery { start, ..recovery }),
@@ -316,12 +317,7 @@ fn merge_clocks(answers: &[ScanPart]) -> Clock {
 /// The recovery may be how a write first reaches this node, and a watch may rely on this node to report that write. The
 /// other owners are sent `Missing`, the message with which anti-entropy asks for keys. Its receiver adds those keys to
 /// its own feed, which is the purpose here.
-fn record_recovered(
-    env: &mut Env<'_>,
-    replica: &mut Replica,
-    partition: PartitionId,
-    keys: &[Bytes],
-) {
+fn add_to_feeds(env: &mut Env<'_>, replica: &mut Replica, partition: PartitionId, keys: &[Bytes]) {
     for key in keys {
         replica.feed.push(env, key);
     }
@@ -392,11 +388,11 @@ fn read_objects(
 
 /// Merges this node's objects with those of the other owners, up to but not including `end`.
 fn merge_page(
-    mine: Holding,
+    mine: PageCopy,
     answers: Vec<ScanPart>,
     end: Option<&Bytes>,
 ) -> BTreeMap<Bytes, Object> {
-    let mut holdings = Vec::from([mine]);
+    let mut page_copies = Vec::from([mine]);
     for answer in answers {
         let objects = answer
             .objects
@@ -406,17 +402,17 @@ fn merge_page(
             .collect();
         // Only one partition was asked for, so an answer has at most one clock.
         let seen = answer.seen.into_iter().next().map(|(_, clock)| clock).unwrap_or_default();
-        holdings.push(Holding { objects, seen });
+        page_copies.push(PageCopy { objects, seen });
     }
 
     let keys: BTreeSet<Bytes> =
-        holdings.iter().flat_map(|holding| holding.objects.keys()).cloned().collect();
+        page_copies.iter().flat_map(|page_copy| page_copy.objects.keys()).cloned().collect();
     let merged = keys.iter().map(|key| {
-        let copies: Vec<ReplicaCopy> = holdings
+        let copies: Vec<ReplicaCopy> = page_copies
             .iter()
-            .map(|holding| ReplicaCopy {
-                object: holding.objects.get(key).cloned(),
-                seen: holding.seen.clone(),
+            .map(|page_copy| ReplicaCopy {
+                object: page_copy.objects.get(key).cloned(),
+                seen: page_copy.seen.clone(),
             })
             .collect();
         (key.clone(), merge_all(copies.iter()))

@@ -5,13 +5,13 @@
 //!    lacks, and names the keys that it lacks itself in `Missing`.
 //! 3. The first node sends those objects ([`send_objects`]).
 //!
-//! The list of anti-entropy *covers* a range of keys completely, so a key that it leaves out counts, too. The list of a
+//! The list of anti-entropy is complete for a range of keys, so a key that it leaves out counts, too. The list of a
 //! hint is only about the keys that it names.
 //!
-//! `seen` is always a node's partition clock. A write that this clock covers, but that the node does not hold, was
-//! replaced or deleted. An object is *widened* by merging the clock into its version vector. The object then tells its
-//! receiver of those writes, too. For example, if n1's clock covers write 5 of n2 and n1 no longer holds that value,
-//! then n1's widened object makes any node that still holds the value drop it.
+//! A node's *clock* of a partition sums up the writes that it has seen there. A write that this clock covers, but that
+//! the node does not hold, was replaced or deleted. An object is *widened* by merging the clock into its version
+//! vector. The object then tells its receiver of those writes, too. For example, if n1's clock covers write 5 of n2 and
+//! n1 no longer holds that value, then n1's widened object makes any node that still holds the value drop it.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -51,53 +51,61 @@ pub(super) fn on_versions(
         // There is nothing to compare now. A list that only waits for the disk is passed in again later.
         return Ok(());
     };
-    let Versions { correlation, partition, seen: their_seen, objects, covers } = versions;
+    let Versions { correlation, partition, seen: their_clock, objects, covers } = versions;
 
     // A sender that does not own the partition wants to get rid of its copies, and removes only those that have not
     // changed since it listed them. If this node sent it newer versions, it would keep a busy key for ever.
-    let is_handing_over = covers.is_none() && !env.layout.writers(partition).contains(&from);
+    let is_sender_giving_up_copies =
+        covers.is_none() && !env.layout.writers(partition).contains(&from);
 
     // If this node has stopped reading before the end of the list's range, `end` is where its next page would begin.
     // The keys from there on are left out, or this node would seem to lack them.
     let is_compared = |key: &Bytes| end.as_ref().is_none_or(|end| key < end);
     let theirs: BTreeMap<Bytes, Object> =
         objects.into_iter().filter(|(key, _)| is_compared(key)).collect();
-    let seen = replica.seen(partition);
+    let my_clock = replica.full_clock(partition);
 
-    let mut missing = Vec::new();
-    let mut sent = Vec::new();
+    let mut keys_to_request = Vec::new();
+    let mut objects_to_send = Vec::new();
     let mut bytes = 0;
     let keys: BTreeSet<&Bytes> = mine.keys().chain(theirs.keys()).collect();
     for key in keys {
+        // A node that lacks the key counts as holding an empty object.
         let my_copy = mine.get(key).cloned().unwrap_or_default();
         let their_copy = theirs.get(key).cloned().unwrap_or_default();
 
         // A copy lacks something if merging the other one into it would change it.
         let i_lack_something =
-            my_copy.would_change(&their_copy.clone().widened(&their_seen), &seen);
+            my_copy.would_change(&their_copy.clone().widened(&their_clock), &my_clock);
         if i_lack_something {
-            missing.push(key.clone());
+            keys_to_request.push(key.clone());
         }
 
-        let my_copy = my_copy.widened(&seen);
-        let may_send = !is_handing_over && bytes < SENT_BYTES_MAX;
-        if may_send && their_copy.would_change(&my_copy, &their_seen) {
+        let my_copy = my_copy.widened(&my_clock);
+        let may_send = !is_sender_giving_up_copies && bytes < SENT_BYTES_MAX;
+        if may_send && their_copy.would_change(&my_copy, &their_clock) {
             bytes += my_copy.value_bytes();
-            sent.push((key.clone(), my_copy));
+            objects_to_send.push((key.clone(), my_copy));
         }
     }
 
     // The sender may remove its copies because of the answer, so all that this node holds must be durable first.
     let after = env.store.end();
-    if !sent.is_empty() {
-        report_repairs(env, replica, from, &sent);
-        replica.traffic.send(env, from, Some(partition), after, AntiEntropy::Objects(sent));
+    if !objects_to_send.is_empty() {
+        report_repairs(env, replica, from, &objects_to_send);
+        replica.traffic.send(
+            env,
+            from,
+            Some(partition),
+            after,
+            AntiEntropy::Objects(objects_to_send),
+        );
     }
 
     // The sender of a hint waits for the answer even if nothing is missing: an empty answer confirms the delivery.
     let is_answer_awaited = correlation != UNAWAITED;
-    if !missing.is_empty() || is_answer_awaited {
-        let message = AntiEntropy::Missing { correlation, keys: missing };
+    if !keys_to_request.is_empty() || is_answer_awaited {
+        let message = AntiEntropy::Missing { correlation, keys: keys_to_request };
         replica.traffic.send(env, from, Some(partition), after, message);
     }
     Ok(())
@@ -116,8 +124,8 @@ pub(super) fn send_objects(env: &mut Env<'_>, replica: &mut Replica, to: NodeId,
             let object = found.map(|(object, _)| object).unwrap_or_default();
             bytes += object.value_bytes();
             // On a node that is no owner, this clock leaves out the node's own writes.
-            let seen = replica.seen_for_owners(env.layout, partition);
-            objects.push((key.clone(), object.widened(&seen)));
+            let my_clock = replica.clock_for_owners(env.layout, partition);
+            objects.push((key.clone(), object.widened(&my_clock)));
         }
     }
 
@@ -146,7 +154,7 @@ fn read_counterparts(
     }
 
     if let Some(covered) = &versions.covers {
-        if !merkle::is_valid(covered.buckets as usize) {
+        if !merkle::is_valid_bucket_count(covered.buckets as usize) {
             return Ok(None);
         }
         let page = replica.read_range(env, partition, covered, COMPARED_OBJECTS_MAX, waits);

@@ -33,7 +33,7 @@ use crate::storage::Waits;
 const GRACE_PERIOD: Micros = Micros::from_millis(10_000);
 
 /// How many keys to delete in one step.
-const STEP_KEYS: Limit = Limit { usual: 64, lowest: 1 };
+const KEYS_PER_STEP: Limit = Limit { usual: 64, lowest: 1 };
 
 /// Deletes some of the values that have expired. Returns whether there may be more.
 pub(super) fn delete_expired(
@@ -44,18 +44,18 @@ pub(super) fn delete_expired(
 ) -> bool {
     // There is no certain time until this node has compared its wall clock with those of the others.
     let Some(now) = env.certain_time() else { return false };
-    let until = Wall(now.0.saturating_sub(GRACE_PERIOD.0));
-    let expired = choose_expired(env, replica, until);
+    let cutoff = Wall(now.0.saturating_sub(GRACE_PERIOD.0));
+    let expired = choose_expired(env, replica, cutoff);
 
     // A tree remembers only a limited number of expiring keys. If one that it has left out may have expired, the tree
     // is built again to find that key.
-    let incomplete: Vec<PartitionId> = replica
+    let trees_to_rebuild: Vec<PartitionId> = replica
         .trees()
         .iter()
-        .filter(|(_, tree)| tree.misses_expired(until))
+        .filter(|(_, tree)| tree.needs_rebuild_for_expiry(cutoff))
         .map(|(partition, _)| partition)
         .collect();
-    for partition in incomplete {
+    for partition in trees_to_rebuild {
         replica.rebuild_tree(partition);
     }
 
@@ -64,10 +64,10 @@ pub(super) fn delete_expired(
         return true;
     }
     for (partition, key) in &expired {
-        remove_expired(env, replica, coordinator, *partition, key, until);
+        remove_expired(env, replica, coordinator, *partition, key, cutoff);
     }
 
-    let was_full_step = expired.len() == env.settings.limit(STEP_KEYS);
+    let was_full_step = expired.len() == env.settings.limit(KEYS_PER_STEP);
     if !was_full_step {
         return false;
     }
@@ -76,59 +76,61 @@ pub(super) fn delete_expired(
     // way. So stop until the next round of repairs.
     let first_remains = expired.first().is_some_and(|(partition, first)| {
         let tree = replica.trees().get(*partition);
-        tree.is_some_and(|tree| tree.expired(until).any(|key| key == first))
+        tree.is_some_and(|tree| tree.expired(cutoff).any(|key| key == first))
     });
     !first_remains
 }
 
 /// The expired keys for one step, from the partitions in which this node is the first reachable owner and a write
 /// quorum is reachable.
-fn choose_expired(env: &Env<'_>, replica: &Replica, until: Wall) -> Vec<(PartitionId, Bytes)> {
+fn choose_expired(env: &Env<'_>, replica: &Replica, cutoff: Wall) -> Vec<(PartitionId, Bytes)> {
     let write_quorum = env.settings.get(Setting::WriteQuorum);
     let mut expired = Vec::new();
 
     // Most partitions have no expired keys, so their owners need not be computed.
-    let trees = replica.trees().iter().filter(|(_, tree)| tree.expired(until).next().is_some());
+    let trees = replica.trees().iter().filter(|(_, tree)| tree.expired(cutoff).next().is_some());
     for (partition, tree) in trees {
         let mut owners = env.layout.owners(partition);
         let needed = write_quorum.min(owners.len() as u64);
         owners.retain(|owner| env.peers.reachable().contains(owner));
-        if owners.first() == Some(&replica.id()) && owners.len() as u64 >= needed {
-            let keys = tree.expired(until).take(env.settings.limit(STEP_KEYS) - expired.len());
+        let is_first_reachable_owner = owners.first() == Some(&replica.id());
+        let has_write_quorum = owners.len() as u64 >= needed;
+        if is_first_reachable_owner && has_write_quorum {
+            let keys = tree.expired(cutoff).take(env.settings.limit(KEYS_PER_STEP) - expired.len());
             expired.extend(keys.map(|key| (partition, key.clone())));
         }
-        if expired.len() == env.settings.limit(STEP_KEYS) {
+        if expired.len() == env.settings.limit(KEYS_PER_STEP) {
             break;
         }
     }
     expired
 }
 
-/// Removes the values of one key that have ended by `until`. After a failure, a later step tries again.
+/// Removes the values of one key that have ended by `cutoff`. After a failure, a later step tries again.
 fn remove_expired(
     env: &mut Env<'_>,
     replica: &mut Replica,
     coordinator: &mut Coordinator,
     partition: PartitionId,
     key: &Bytes,
-    until: Wall,
+    cutoff: Wall,
 ) {
     let Ok(Some((stored, _))) = load(env, partition, key) else { return };
-    let mut rest = stored.clone();
-    rest.drop_expired(until);
+    let mut unexpired = stored.clone();
+    unexpired.drop_expired(cutoff);
 
     // If no value is left, the key is deleted as by a client. The context names the stored values, so the delete
     // replaces only those. Nobody waits for the reply.
-    if !rest.is_live() {
+    if !unexpired.is_live() {
         let basis = Basis::Context(Context::of(key, stored.clock().clone()));
         let options = QuorumOptions::default();
         let delete = EventualRequest::Delete { key: key.clone(), basis, options };
-        coordinator.with(env, replica).start(Origin::Nobody, delete, None, ReplyLimit::ANY);
+        coordinator.with(env, replica).start(Origin::Nobody, delete, ReplyLimit::ANY);
         return;
     }
 
     // Otherwise this node drops the expired values from its copy, and hints bring that to the other owners.
-    if replica.store_unexpired(env, partition, key, &stored, &rest).is_ok() {
+    if replica.store_unexpired(env, partition, key, &stored, &unexpired).is_ok() {
         for owner in env.layout.writers(partition) {
             if owner != replica.id() {
                 coordinator.hints.remember(env, owner, partition, core::slice::from_ref(key));

@@ -7,8 +7,8 @@
 //!   down, or it owned the partition before. It removes these objects once all owners have them.
 //!
 //! The background repairs run one *delivery* at a time, for some keys of one partition. This node sends *outlines* of
-//! the objects: their versions without the values. Each owner answers which keys it lacks, and gets those objects. One
-//! such round is an *attempt*. Attempts follow each other until the owners answer that they lack nothing, which means
+//! the objects: their versions without the values. Each owner answers which keys it lacks, and gets those objects. That
+//! is one *attempt*. Attempts follow each other until the owners answer that they lack nothing, which means
 //! that they have everything on disk.
 //!
 //! Hints are kept only in memory, and their number is limited: anti-entropy finds what was forgotten.
@@ -24,7 +24,7 @@ use bytes::Bytes;
 use crate::eventual::Env;
 use crate::eventual::objects::{load, poll_keys};
 use crate::eventual::replica::changes::{Changes, ClockChange, Loss};
-use crate::eventual::replica::{Page, Replica, STEP_OBJECTS};
+use crate::eventual::replica::{OBJECTS_PER_STEP, Page, Replica};
 use crate::model::event::EventKind;
 use crate::model::id::{NodeId, PartitionId};
 use crate::model::memory;
@@ -62,14 +62,14 @@ pub(crate) struct Hints {
 struct Delivery {
     partition: PartitionId,
     /// The keys, each with the outline of the object that is delivered.
-    objects: Vec<(Bytes, Object)>,
+    outlines: Vec<(Bytes, Object)>,
     /// The owners that get them.
     owners: Vec<NodeId>,
     purpose: Purpose,
     attempt: Attempt,
 }
 
-/// One round of asking the owners of a delivery what they lack.
+/// One question to the owners of a delivery about what they lack, with the answers so far.
 #[derive(Clone, Debug)]
 struct Attempt {
     /// Counted from 1 in each delivery.
@@ -80,7 +80,7 @@ struct Attempt {
     /// Whether all answers so far say that the owner lacks nothing.
     nothing_is_missing: bool,
     /// When to give up the delivery.
-    expires: Mono,
+    deadline: Mono,
 }
 
 /// Why keys are delivered.
@@ -104,7 +104,7 @@ impl Attempt {
             correlation,
             awaited: owners.iter().copied().collect(),
             nothing_is_missing: true,
-            expires: now + TIMEOUT,
+            deadline: now + TIMEOUT,
         }
     }
 }
@@ -115,12 +115,12 @@ impl Delivery {
         env: &mut Env<'_>,
         replica: &mut Replica,
         partition: PartitionId,
-        objects: Vec<(Bytes, Object)>,
+        outlines: Vec<(Bytes, Object)>,
         owners: Vec<NodeId>,
         purpose: Purpose,
     ) -> Self {
         let attempt = Attempt::first(env.now.mono, replica.new_correlation(), &owners);
-        let delivery = Self { partition, objects, owners, purpose, attempt };
+        let delivery = Self { partition, outlines, owners, purpose, attempt };
         delivery.ask_what_is_missing(env, replica);
         delivery
     }
@@ -139,8 +139,8 @@ impl Delivery {
         let versions = Versions {
             correlation: self.attempt.correlation,
             partition,
-            seen: replica.seen_for_owners(env.layout, partition),
-            objects: self.objects.clone(),
+            seen: replica.clock_for_owners(env.layout, partition),
+            objects: self.outlines.clone(),
             // The owners compare only the listed keys, and not a whole range as in anti-entropy.
             covers: None,
         };
@@ -154,7 +154,7 @@ impl Delivery {
 // Keeping hints.
 impl Hints {
     pub(crate) fn next_deadline(&self) -> Option<Mono> {
-        self.delivery.as_ref().map(|delivery| delivery.attempt.expires)
+        self.delivery.as_ref().map(|delivery| delivery.attempt.deadline)
     }
 
     /// How many writes wait for each owner that has missed some, in the order of ids.
@@ -164,7 +164,7 @@ impl Hints {
 
     /// Ends a delivery whose owners have not answered in time. The hints stay, for a later delivery.
     pub(super) fn give_up_if_late(&mut self, now: Mono) {
-        self.delivery.take_if(|delivery| delivery.attempt.expires <= now);
+        self.delivery.take_if(|delivery| delivery.attempt.deadline <= now);
     }
 
     /// Ends the current delivery, because a link was lost or the owners have changed. The unowned partitions are queued
@@ -181,7 +181,12 @@ impl Hints {
     }
 
     /// Remembers a write for the owners that cannot be reached now.
-    pub(crate) fn remember_missed(&mut self, env: &Env<'_>, partition: PartitionId, key: &Bytes) {
+    pub(crate) fn remember_for_unreachable_owners(
+        &mut self,
+        env: &Env<'_>,
+        partition: PartitionId,
+        key: &Bytes,
+    ) {
         let all_are_reachable = env.peers.reachable().len() == env.layout.members.len();
         if all_are_reachable {
             return;
@@ -224,7 +229,7 @@ impl Hints {
             && delivery.partition == partition
             && matches!(delivery.purpose, Purpose::Missed(to) if to == owner)
         {
-            delivery.objects.retain(|(key, _)| !keys.contains(key));
+            delivery.outlines.retain(|(key, _)| !keys.contains(key));
         }
     }
 
@@ -277,7 +282,7 @@ impl Hints {
         // A delivery has keys of only one partition.
         let Some((partition, _)) = keys.first().cloned() else { return };
         let in_partition = keys.iter().take_while(|(other, _)| *other == partition);
-        let limit = self.missed_waits.step_size(env.settings.limit(STEP_OBJECTS));
+        let limit = self.missed_waits.step_size(env.settings.limit(OBJECTS_PER_STEP));
         let keys: Vec<Bytes> = in_partition.take(limit).map(|(_, key)| key.clone()).collect();
         // If the keys must first be fetched from the disk, a later step tries again.
         if poll_keys(env, &keys, &mut self.missed_waits).is_pending() {
@@ -290,18 +295,18 @@ impl Hints {
             let outline = found.map(|(object, _)| object.outline()).unwrap_or_default();
             (key, outline)
         };
-        let objects = keys.into_iter().map(outline).collect();
+        let outlines = keys.into_iter().map(outline).collect();
 
         let purpose = Purpose::Missed(owner);
         self.delivery =
-            Some(Delivery::begin(env, replica, partition, objects, [owner].into(), purpose));
+            Some(Delivery::begin(env, replica, partition, outlines, [owner].into(), purpose));
     }
 
     /// Begins to hand over the next objects of a partition that this node does not own, if there are any.
     fn deliver_unowned(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
         let Some((partition, start)) = self.unowned.pop_first() else { return };
         let covered = Covered::all_from(start);
-        let limit = self.unowned_waits.step_size(env.settings.limit(STEP_OBJECTS));
+        let limit = self.unowned_waits.step_size(env.settings.limit(OBJECTS_PER_STEP));
         let page = replica.read_range(env, partition, &covered, limit, &mut self.unowned_waits);
         let Poll::Ready(page) = page else {
             // The objects must first be fetched from the disk, so a later step tries again.
@@ -320,10 +325,10 @@ impl Hints {
         let reaches_all_owners = owners.len() == all_owners.len();
 
         if !owners.is_empty() && !objects.is_empty() {
-            let objects = objects.into_iter().map(|(key, object)| (key, object.outline()));
+            let outlines = objects.into_iter().map(|(key, object)| (key, object.outline()));
             let purpose = Purpose::Unowned { next, reaches_all_owners };
             self.delivery =
-                Some(Delivery::begin(env, replica, partition, objects.collect(), owners, purpose));
+                Some(Delivery::begin(env, replica, partition, outlines.collect(), owners, purpose));
             self.inject_early_removal(env, replica);
         }
     }
@@ -390,14 +395,14 @@ impl Hints {
         invariant!(self.missed.contains_key(&owner), "hints stay while they are being delivered");
         let Some(keys) = self.missed.get_mut(&owner) else { return };
 
-        for (key, _) in &delivery.objects {
+        for (key, _) in &delivery.outlines {
             keys.remove(&(delivery.partition, key.clone()));
         }
         if keys.is_empty() {
             self.missed.remove(&owner);
         }
 
-        let objects = delivery.objects.len() as u64;
+        let objects = delivery.outlines.len() as u64;
         env.out.event(EventKind::HintsDelivered { to: owner, objects });
     }
 
@@ -407,7 +412,7 @@ impl Hints {
         let mut changes = Changes::default();
         let mut removed = 0;
         let mut has_own_writes = false;
-        for (key, delivered) in &delivery.objects {
+        for (key, delivered) in &delivery.outlines {
             // A compaction may have moved the object since it was prefetched. Rather than wait for the disk, leave such
             // an object to the next delivery.
             if poll_keys(env, [key], &mut Waits::default()).is_ready()

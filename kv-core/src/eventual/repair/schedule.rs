@@ -28,7 +28,7 @@ impl Schedule {
         self.round_at.get_or_insert(at);
     }
 
-    pub(super) fn has_rounds(&self) -> bool {
+    pub(super) fn have_rounds_begun(&self) -> bool {
         self.round_at.is_some()
     }
 
@@ -38,7 +38,7 @@ impl Schedule {
     }
 
     /// Whether a round is due. If so, plans the next one.
-    pub(super) fn take_round(&mut self, now: Mono, interval: Micros) -> bool {
+    pub(super) fn take_due_round(&mut self, now: Mono, interval: Micros) -> bool {
         let is_due = self.round_at.is_some_and(|at| at <= now);
         if is_due {
             self.round_at = Some(now + interval);
@@ -55,7 +55,7 @@ impl Schedule {
     }
 
     /// Whether a step is due. If so, it is no longer planned.
-    pub(super) fn take_step(&mut self, now: Mono) -> bool {
+    pub(super) fn take_due_step(&mut self, now: Mono) -> bool {
         self.step_at.take_if(|at| *at <= now).is_some()
     }
 }
@@ -68,10 +68,10 @@ mod tests {
     fn rounds_follow_a_shorter_interval_at_once() {
         let mut schedule = Schedule::default();
         schedule.begin_round_by(Mono(0));
-        assert!(!schedule.has_rounds());
+        assert!(!schedule.have_rounds_begun());
         schedule.start_rounds(Mono(1_000));
-        assert!(!schedule.take_round(Mono(5), Micros(10)));
-        assert!(schedule.take_round(Mono(15), Micros(10)));
+        assert!(!schedule.take_due_round(Mono(5), Micros(10)));
+        assert!(schedule.take_due_round(Mono(15), Micros(10)));
         assert_eq!(schedule.next_deadline(), Some(Mono(25)));
     }
 }

@@ -17,7 +17,7 @@ use crate::eventual::Env;
 use crate::eventual::objects::{load, poll_keys};
 use crate::eventual::replica::changes::{Changes, ClockChange};
 use crate::eventual::replica::merkle::Tree;
-use crate::eventual::replica::{Replica, STEP_OBJECTS};
+use crate::eventual::replica::{OBJECTS_PER_STEP, Replica};
 use crate::model::event::EventKind;
 use crate::model::id::PartitionId;
 use crate::model::message::eventual::Refusal;
@@ -42,7 +42,7 @@ pub(super) fn remove_tombstones(
         .filter(|(partition, tree)| *partition >= start.partition && !tree.tombstones().is_empty())
         .map(|(partition, _)| partition)
         .collect();
-    let mut keys_left = waits.step_size(env.settings.limit(STEP_OBJECTS));
+    let mut keys_left = waits.step_size(env.settings.limit(OBJECTS_PER_STEP));
 
     for partition in partitions {
         // The tombstones of a partition that this node does not own have yet to reach the owners.
@@ -73,7 +73,7 @@ pub(super) fn remove_tombstones(
         }
 
         // A tree lists only a limited number of tombstones. Building it again finds those that it had to leave out.
-        if replica.trees().get(partition).is_some_and(Tree::misses_tombstones) {
+        if replica.trees().get(partition).is_some_and(Tree::needs_rebuild_for_tombstones) {
             replica.rebuild_tree(partition);
         }
     }
@@ -116,5 +116,5 @@ fn remove_obsolete(
 
 /// The clock that takes the place of the tombstones. Only the injected bug does without one.
 fn covering_clock(replica: &Replica, partition: PartitionId) -> Option<Clock> {
-    if is_injected(Bug::TombstoneRemovedEarly) { None } else { Some(replica.seen(partition)) }
+    if is_injected(Bug::TombstoneRemovedEarly) { None } else { Some(replica.full_clock(partition)) }
 }

@@ -43,12 +43,12 @@ use crate::storage::{PASSED_MAX, Step, Store, Waits};
 
 /// From this size on, a replica leaves out values that the coordinator has already. For smaller ones, that saves
 /// little.
-const OMITTED_FROM_BYTES: Limit = Limit { usual: 64, lowest: 1 };
+const OMITTED_VALUES_BYTES_MIN: Limit = Limit { usual: 64, lowest: 1 };
 
 /// The number of objects in a part is the limit of the client's page, clamped to this range. Tombstones count, too.
 const PART_OBJECTS: core::ops::RangeInclusive<u32> = 100..=1_000;
 
-/// A page, or what a node returns at once, ends when its values have this many bytes.
+/// A part ends when it has this many bytes, and so does the page that a client gets.
 pub(crate) const PART_BYTES: usize = 1 << 20;
 
 /// The node that has sent a request, with the correlation id and the epoch in it.
@@ -57,6 +57,12 @@ pub(crate) struct Sender {
     pub(crate) from: NodeId,
     pub(crate) correlation: CorrelationId,
     pub(crate) epoch: Epoch,
+}
+
+impl Sender {
+    pub(crate) fn has_older_layout(&self, env: &Env<'_>) -> bool {
+        self.epoch < env.layout.epoch
+    }
 }
 
 /// The partitions that a scan reads on this node.
@@ -70,7 +76,7 @@ pub(crate) enum Partitions {
 
 /// Which partitions a part of a scan may come from, and how far it may go.
 #[derive(Clone, Copy)]
-struct Source<'a> {
+struct PartLimits<'a> {
     layout: &'a Layout,
     wanted: Partitions,
     /// How many removed keys the scan of the store may skip, before the part ends.
@@ -79,7 +85,7 @@ struct Source<'a> {
     partitions_max: usize,
 }
 
-impl<'a> Source<'a> {
+impl<'a> PartLimits<'a> {
     /// Sets the limits for one attempt to read a part. An attempt that needs uncached blocks is dropped, and repeated
     /// once they have been fetched. `waits` counts these waits. After the first few, each further one halves the
     /// limits, until the part fits into memory.
@@ -178,25 +184,25 @@ impl Replica {
         reply_limit: Option<ReplyLimit>,
         digest: Option<u64>,
     ) -> Result<(), ReadFault> {
-        let Sender { from, correlation, epoch } = sender;
-        if send_layout_if_stale(env, from, epoch) {
+        let Sender { from, correlation, .. } = sender;
+        if sender.has_older_layout(env) {
+            send_layout(env, from);
             self.refuse_fetch(env, sender, key, Refusal::StaleEpoch);
             return Ok(());
         }
 
         let partition = env.layout.ring.partition_of(key);
-        let (seen, seen_at) = self.seen_for_reads(partition);
+        let (seen, seen_at) = self.clock_for_reads(partition);
         let found = load(env, partition, key)?;
 
         let nothing = Object::default();
         let held = found.as_ref().map_or(&nothing, |(object, _)| object);
         let wants_values = reply_limit.is_some();
-        if wants_values
+        let may_repair_sender = wants_values
             && !held.has_values_of(digest)
-            && env.layout.owners(partition).contains(&from)
-        {
-            // The coordinator is an owner with other values, and may repair its own copy with this answer. A key that
-            // repairs another owner goes into the feed of changed keys, so that watches cannot miss it.
+            && env.layout.owners(partition).contains(&from);
+        if may_repair_sender {
+            // A key that repairs another owner goes into the feed of changed keys, so that watches cannot miss it.
             self.feed.push_repaired(env, key, held);
         }
 
@@ -208,7 +214,9 @@ impl Replica {
                 env.out.send(from, Some(partition), at.max(seen_at), message);
                 return Ok(());
             }
-            Some((object, at)) => (fit(object, reply_limit).map(Some), at.max(seen_at)),
+            Some((object, at)) => {
+                (fit_to_reply_limit(object, reply_limit).map(Some), at.max(seen_at))
+            }
             None => (Ok(None), seen_at),
         };
         let message = EventualMessage::Fetched { correlation, object, seen };
@@ -225,18 +233,18 @@ impl Replica {
         refusal: Refusal,
     ) {
         let partition = env.layout.ring.partition_of(key);
-        let (seen, _) = self.seen_for_reads(partition);
+        let (seen, _) = self.clock_for_reads(partition);
         let message = EventualMessage::Fetched { correlation, object: Err(refusal), seen };
         env.out.send(from, Some(partition), LogPosition::START, message);
     }
 
     /// Starts a watch, unless too many are waiting.
     pub(crate) fn watch(&mut self, env: &mut Env<'_>, origin: Origin, request: WatchRequest) {
-        if !self.feed.accepts_watches() {
+        if !self.feed.has_room_for_request() {
             return Answer::Eventual(Err(RequestError::Busy)).send(env.out, origin);
         }
         let correlation = self.new_correlation();
-        self.feed.watch(env, self.me, correlation, origin, request);
+        self.feed.start_request(env, self.me, correlation, origin, request);
     }
 
     /// Sends another node what this one holds in a range. Sends nothing yet if that must wait for the disk.
@@ -247,8 +255,9 @@ impl Replica {
         range: &ScanRange,
         waits: &mut Waits,
     ) {
-        let Sender { from, correlation, epoch } = sender;
-        let part = if send_layout_if_stale(env, from, epoch) {
+        let Sender { from, correlation, .. } = sender;
+        let part = if sender.has_older_layout(env) {
+            send_layout(env, from);
             Err(Refusal::StaleEpoch)
         } else {
             let polled = self.poll_part(env, range, Partitions::ByOwnership, waits);
@@ -276,8 +285,8 @@ impl Replica {
         if !range.salvages {
             return Err(Refusal::Unreadable);
         }
-        let source = Source::new(env, Partitions::ByOwnership, Waits::default());
-        self.read_part(source, env.store, &*env.disk, range, OnDamage::Skip)
+        let limits = PartLimits::new(env, Partitions::ByOwnership, Waits::default());
+        self.read_part(limits, env.store, &*env.disk, range, OnDamage::Skip)
             .map_err(|_| Refusal::Unreadable)
     }
 
@@ -290,16 +299,16 @@ impl Replica {
         wanted: Partitions,
         waits: &mut Waits,
     ) -> Poll<Result<(ScanPart, LogPosition), ReadFault>> {
-        let source = Source::new(env, wanted, *waits);
+        let limits = PartLimits::new(env, wanted, *waits);
         env.store.attempt(waits, &*env.disk, |store, disk| {
-            self.read_part(source, store, disk, range, OnDamage::Fail)
+            self.read_part(limits, store, disk, range, OnDamage::Fail)
         })
     }
 
     /// Reads the objects in a range, partition by partition, until the range ends or a limit is reached.
     fn read_part(
         &self,
-        Source { layout, wanted, scan_budget, partitions_max }: Source<'_>,
+        PartLimits { layout, wanted, scan_budget, partitions_max }: PartLimits<'_>,
         store: &Store,
         disk: &dyn Disk,
         range: &ScanRange,
@@ -315,8 +324,8 @@ impl Replica {
         };
 
         let partitions = range.start.partition.0..range.end.min(layout.ring.partitions());
-        for (number, partition) in partitions.map(PartitionId).enumerate() {
-            if number == partitions_max {
+        for (partitions_passed, partition) in partitions.map(PartitionId).enumerate() {
+            if partitions_passed == partitions_max {
                 return Ok(reader.finish(Some(Position { partition, key: Bytes::new() })));
             }
 
@@ -331,7 +340,7 @@ impl Replica {
                 continue;
             }
 
-            let (seen, seen_at) = self.seen_for_reads(partition);
+            let (seen, seen_at) = self.clock_for_reads(partition);
             reader.add_clock(partition, seen, seen_at);
             if let Some(next) = reader.add_objects(store, disk, partition)? {
                 return Ok(reader.finish(Some(next)));
@@ -356,11 +365,15 @@ pub(crate) fn answer_store(
 /// Whether the answer to a fetch may omit the object: the coordinator's `digest` shows that it has an equal copy, and
 /// the values are large enough for the saving to matter.
 fn may_omit(env: &Env<'_>, object: &Object, digest: u64) -> bool {
-    env.settings.limit(OMITTED_FROM_BYTES) <= object.value_bytes() && object.digest() == digest
+    env.settings.limit(OMITTED_VALUES_BYTES_MIN) <= object.value_bytes()
+        && object.digest() == digest
 }
 
 /// An object as a reader wants it: with values that fit the reply limit, or without them.
-pub(crate) fn fit(object: Object, reply_limit: Option<ReplyLimit>) -> Result<Object, Refusal> {
+pub(crate) fn fit_to_reply_limit(
+    object: Object,
+    reply_limit: Option<ReplyLimit>,
+) -> Result<Object, Refusal> {
     match reply_limit {
         None => Ok(object.with_empty_values()),
         Some(reply_limit) => {
@@ -373,13 +386,13 @@ pub(crate) fn fit(object: Object, reply_limit: Option<ReplyLimit>) -> Result<Obj
 /// Refuses to send a part that does not fit the reply limit.
 fn fit_part(part: ScanPart, reply_limit: Option<ReplyLimit>) -> Result<ScanPart, Refusal> {
     if let Some(reply_limit) = reply_limit {
-        check_reply_limit(reply_limit, bytes_of(&part))?;
+        check_reply_limit(reply_limit, reply_bytes_of(&part))?;
     }
     Ok(part)
 }
 
 /// How many bytes of a reply limit a part takes.
-pub(crate) fn bytes_of(part: &ScanPart) -> u64 {
+pub(crate) fn reply_bytes_of(part: &ScanPart) -> u64 {
     part.objects
         .iter()
         .map(|(position, object)| (position.key.len() + object.value_bytes()) as u64 + RECORD_BYTES)
@@ -392,14 +405,10 @@ fn check_reply_limit(reply_limit: ReplyLimit, bytes: u64) -> Result<(), Refusal>
         .map_err(|_| Refusal::ReplyTooLarge(u32::try_from(bytes).unwrap_or(u32::MAX)))
 }
 
-/// Whether a message is from an epoch before this node's. If so, this sends the layout to the sender.
-pub(crate) fn send_layout_if_stale(env: &mut Env<'_>, from: NodeId, epoch: Epoch) -> bool {
-    let stale = epoch < env.layout.epoch;
-    if stale {
-        let layout = Box::new(env.layout.clone());
-        env.out.send(from, None, LogPosition::START, ClusterMessage::Adopt(layout));
-    }
-    stale
+/// Sends this node's layout to a node that has an older one.
+pub(crate) fn send_layout(env: &mut Env<'_>, to: NodeId) {
+    let layout = Box::new(env.layout.clone());
+    env.out.send(to, None, LogPosition::START, ClusterMessage::Adopt(layout));
 }
 
 /// The log position that must be durable before an object is confirmed.

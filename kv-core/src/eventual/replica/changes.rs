@@ -41,7 +41,7 @@ use crate::storage::{Batch, StoreError};
 const UNSYNCED_BYTES_MAX: u64 = 128 << 20;
 
 /// A rough size of an object's version data, in bytes. It serves only to reserve room in a batch.
-const VERSIONS_BYTES: usize = 128;
+const ESTIMATED_VERSIONS_BYTES: usize = 128;
 
 /// Changes of objects that are written together.
 #[derive(Debug, Default)]
@@ -62,7 +62,7 @@ impl Changes {
         before: Summary,
         object: &Object,
     ) {
-        self.batch.reserve(key.len() + object.value_bytes() + VERSIONS_BYTES);
+        self.batch.reserve(key.len() + object.value_bytes() + ESTIMATED_VERSIONS_BYTES);
         self.batch.put_record(object_key(partition, key), object);
         let after = Summary::of(key, Some(object));
         self.summaries.push(Change { partition, key: key.clone(), before, after });
@@ -163,13 +163,13 @@ enum Merge {
 impl Replica {
     /// Writes new values under one dot, in one log record. There are several `writes` only for a batch.
     ///
-    /// `seen` is what a quorum was found to hold, for a single write whose client has sent no context.
+    /// `read_context` is what a quorum was found to hold, for a single write whose client has sent no context.
     pub(crate) fn write(
         &mut self,
         env: &mut Env<'_>,
         partition: PartitionId,
         writes: &[KeyWrite],
-        mut seen: Option<Context>,
+        mut read_context: Option<Context>,
         limits: ObjectLimits,
     ) -> Result<(Written, LogPosition), Failure<RequestError>> {
         if env.store.unsynced_bytes() > UNSYNCED_BYTES_MAX {
@@ -188,7 +188,7 @@ impl Replica {
             pruning_events: Vec::new(),
         };
         for write in writes {
-            let context = self.checked_context(partition, dot.actor, write, seen.take())?;
+            let context = self.checked_context(partition, dot.actor, write, read_context.take())?;
             self.add_key(env, &mut draft, write, context)?;
         }
 
@@ -206,6 +206,7 @@ impl Replica {
             env.out.event(event);
         }
 
+        // A write has at least one key, which has set the context.
         let context = reply_context.unwrap_or_default();
         Ok((Written { objects, dot, context }, at))
     }
@@ -231,9 +232,8 @@ impl Replica {
         let siblings_max = limits.siblings_max.max(object.siblings().count() as u64);
 
         // The stored copy may have been pruned. The other owners must learn all that it has replaced, so widen it.
-        // `has_unseen` says that the key has a sibling that the client has not seen, which this write will keep.
-        let has_unseen = object.siblings().any(|(sibling, _)| !context.covers(sibling));
-        let may_lack_pairs = has_unseen || object.reaches(limits.clock_threshold);
+        let keeps_unseen_sibling = object.siblings().any(|(sibling, _)| !context.covers(sibling));
+        let may_lack_pairs = keeps_unseen_sibling || object.reaches(limits.clock_threshold);
         if may_lack_pairs && let Some(partition_clock) = self.stored_clock(partition) {
             object = object.widened(partition_clock);
         }
@@ -244,14 +244,14 @@ impl Replica {
         // The reply has the new context of the first key. That is the object's clock, unless the clock covers
         // siblings that the client has not seen: the client's next write would then replace those unseen.
         draft.reply_context.get_or_insert_with(|| {
-            if has_unseen {
+            if keeps_unseen_sibling {
                 context.after_write(&key, dot)
             } else {
                 Context::of(&key, object.clock().clone())
             }
         });
         draft.objects.push((key, object));
-        Ok(check_siblings(&draft.objects, siblings_max)?)
+        Ok(check_sibling_limits(&draft.objects, siblings_max)?)
     }
 
     /// Adds the copy to store. Only that copy is pruned: another owner's clock may not cover the same pairs.
@@ -282,7 +282,7 @@ impl Replica {
     fn next_dot(&self, env: &Env<'_>, partition: PartitionId, batch: &mut Batch) -> Dot {
         // `unchecked` is set while some member has yet to confirm that this node's data folder is up to date.
         let Some(unchecked) = env.unchecked else {
-            let actor = self.counters.actor(partition, self.actor);
+            let actor = self.counters.actor(partition, self.incarnation);
             let no_floor = 0;
             return Dot { actor, counter: self.counters.next(partition, no_floor, batch) };
         };
@@ -290,7 +290,7 @@ impl Replica {
         // The data folder may have gone back in time, so the usual actor's next counter may be in use. Write as a
         // provisional actor, named after the members that have checked the folder so far (`dot_counters.rs`).
         let witnesses = unchecked.hash_of_witnesses(env.layout, &env.layout.writers(partition));
-        let actor = self.counters.provisional_actor(partition, self.actor, witnesses);
+        let actor = self.counters.provisional_actor(partition, self.incarnation, witnesses);
         // The stored counters may have gone back too, so the wall time gives a lower limit for the counter.
         let floor = Counters::floor_at(env.now.wall);
         Dot { actor, counter: self.counters.next(partition, floor, batch) }
@@ -318,17 +318,18 @@ impl Replica {
         Cow::Owned(pruned)
     }
 
-    /// The context of a write: the client's, or else `seen`. Refuses a context that was not made for the write's key.
+    /// The context of a write: the client's, or else `read_context`. Refuses a context that was not made for the
+    /// write's key.
     fn checked_context(
         &self,
         partition: PartitionId,
         actor: Incarnation,
         write: &KeyWrite,
-        seen: Option<Context>,
+        read_context: Option<Context>,
     ) -> Result<Context, RequestError> {
         let context = match &write.basis {
             Basis::Context(context) => context.clone(),
-            Basis::ReadFirst => seen.unwrap_or_default(),
+            Basis::ReadFirst => read_context.unwrap_or_default(),
         };
 
         // A context that claims counters which were never used would make later writes look seen.
@@ -361,7 +362,7 @@ impl Replica {
         }
 
         // The new record is at the end of the log, so its position covers `known_at` too.
-        let written_at = self.write_objects(env, &changes)?;
+        let written_at = self.apply_or_refuse(env, &changes)?;
         for (key, _) in objects {
             self.restores.cancel(key);
         }
@@ -383,7 +384,7 @@ impl Replica {
         let before = Summary::of(key, held);
 
         // A value that the partition clock covers, but that this node does not hold, has been replaced or deleted.
-        let (partition_clock, clock_at) = self.seen_for_reads(partition);
+        let (partition_clock, clock_at) = self.clock_for_reads(partition);
         let object = object.without_replaced(held, &partition_clock);
         let merged = match mine {
             Some((mut mine, at)) => {
@@ -424,7 +425,7 @@ impl Replica {
     ) -> Result<LogPosition, Refusal> {
         let mut changes = Changes { only_removes: true, ..Changes::default() };
         changes.put(partition, key, Summary::of(key, Some(stored)), rest);
-        self.write_objects(env, &changes)
+        self.apply_or_refuse(env, &changes)
     }
 
     /// Writes an object in place of one that cannot be read. The default object stands for an absent key.
@@ -476,13 +477,13 @@ impl Replica {
             PartitionClocks::put(partition, clock, &mut changes.batch);
         }
 
-        let at = self.write_objects(env, &changes)?;
+        let at = self.apply_or_refuse(env, &changes)?;
 
         // The state in memory follows only once the record is in the log.
         if loss.is_some() {
             self.clocks.forget(partition);
-            // Background work compares this count to notice that objects were lost while it waited for answers.
-            self.losses += 1;
+            // A census compares this count to notice that objects were lost while it waited for answers.
+            self.loss_count += 1;
         }
         if loss == Some(Loss::AnyWrites) {
             self.counters.confirm_renewal(partition, env.now.wall);
@@ -494,7 +495,7 @@ impl Replica {
     }
 
     /// Like [`Self::apply`], with the errors that a replica sends to another node.
-    fn write_objects(
+    fn apply_or_refuse(
         &mut self,
         env: &mut Env<'_>,
         changes: &Changes,
@@ -568,13 +569,15 @@ fn add_value(
 
 /// Checks the objects of a write after each one is added. The one added last may have at most `max` siblings. And if
 /// any object has several siblings, all values together must stay within a limit on their size.
-fn check_siblings(objects: &[(Bytes, Object)], max: u64) -> Result<(), RequestError> {
+fn check_sibling_limits(objects: &[(Bytes, Object)], max: u64) -> Result<(), RequestError> {
     let siblings_of = |(_, object): &(Bytes, Object)| object.siblings().count() as u64;
     let most_siblings = objects.iter().map(siblings_of).max().unwrap_or_default();
     let last_siblings = objects.last().map_or(0, siblings_of);
     let bytes: usize = objects.iter().map(|(_, object)| object.value_bytes()).sum();
 
-    if last_siblings > max || (most_siblings > 1 && bytes > SIBLINGS_BYTES_MAX) {
+    let are_too_many = last_siblings > max;
+    let are_too_large = most_siblings > 1 && bytes > SIBLINGS_BYTES_MAX;
+    if are_too_many || are_too_large {
         return Err(Conflict::TooManySiblings { siblings: most_siblings }.into());
     }
     Ok(())

@@ -42,7 +42,7 @@ const RESERVATION_SIZE: u64 = 1_024;
 const FLOOR_MAX: u64 = 1 << 62;
 
 /// The bits that a provisional actor shares with the node's usual actor. By these, the node recognizes it as its own.
-const SHARED_BITS: u64 = 0xffff_ffff;
+const BITS_SHARED_BY_OWN_ACTORS: u64 = 0xffff_ffff;
 
 /// The counters of one node, by partition.
 #[derive(Clone, Debug, Default)]
@@ -51,14 +51,14 @@ pub struct Counters {
     /// The partitions in which this node may not claim its own writes yet.
     unclaimed: BTreeMap<PartitionId, Unclaimed>,
     /// Whether the folder was opened before, so that even a partition without a reservation may have lost writes.
-    has_past: bool,
+    was_opened_before: bool,
 }
 
 /// A partition in which the node may have lost writes of its own.
 #[derive(Clone, Debug, Default)]
 struct Unclaimed {
     /// The owners that have held the same values as this node since its start.
-    equal: BTreeSet<NodeId>,
+    equal_owners: BTreeSet<NodeId>,
 }
 
 /// The counters that this node has reserved in one partition.
@@ -69,18 +69,18 @@ struct Reservation {
     /// The last counter of the reservation.
     end: u64,
     /// 0 for the node's first actor in this partition. Each renewal sets another number, which names the new actor.
-    renewals: u64,
+    actor_number: u64,
     /// The log must be durable up to here before other nodes may learn of the counters in this reservation.
     at: LogPosition,
 }
 
 impl Reservation {
-    /// The next value of `renewals`. It depends on the time, so that no client's context can name the new actor before
-    /// that exists.
-    fn next_renewals(self, now: Wall) -> u64 {
+    /// The next value of `actor_number`. It depends on the time, so that no client's context can name the new actor
+    /// before that exists.
+    fn next_actor_number(self, now: Wall) -> u64 {
         // Never zero, which stands for the first actor. Release 0.4.0 counts upwards from this number, so the
         // hash is halved to leave room for that.
-        1 + hash::of_value(&(self.renewals, now.0)) / 2
+        1 + hash::of_value(&(self.actor_number, now.0)) / 2
     }
 }
 
@@ -96,13 +96,14 @@ impl Counters {
         disk: &dyn Disk,
         boot: BootCount,
     ) -> Result<Option<Self>, Unreadable> {
-        let mut counters = Self { has_past: boot > BootCount(1), ..Self::default() };
+        let mut counters = Self { was_opened_before: boot > BootCount(1), ..Self::default() };
         let mut scan = store.scan_prefix(RESERVATIONS, &[]);
         while let Some(item) = scan.next(disk)? {
             let Some(partition) = parse_reservation_key(item.key) else { return Ok(None) };
-            let Some((end, renewals)) = parse_reservation(item.value) else { return Ok(None) };
+            let Some((end, actor_number)) = parse_reservation(item.value) else { return Ok(None) };
             let used = used_before_restart(end);
-            *counters.reservation_mut(partition) = Reservation { used, end, renewals, at: item.at };
+            *counters.reservation_mut(partition) =
+                Reservation { used, end, actor_number, at: item.at };
         }
         Ok(Some(counters))
     }
@@ -116,7 +117,7 @@ impl Counters {
         }
 
         let last = reservation.end.max(floor);
-        put_reservation(partition, last + RESERVATION_SIZE, reservation.renewals, batch);
+        put_reservation(partition, last + RESERVATION_SIZE, reservation.actor_number, batch);
         last + 1
     }
 
@@ -128,9 +129,9 @@ impl Counters {
 
     /// The usual actor of this node in a partition.
     pub(super) fn actor(&self, partition: PartitionId, me: Incarnation) -> Incarnation {
-        match self.reservation(partition).renewals {
+        match self.reservation(partition).actor_number {
             0 => me,
-            renewals => Incarnation(hash::of_value(&(me, partition, renewals))),
+            number => Incarnation(hash::of_value(&(me, partition, number))),
         }
     }
 
@@ -142,7 +143,7 @@ impl Counters {
         witnesses: u64,
     ) -> Incarnation {
         // Flip some upper bits of the usual actor. The highest bit is always flipped, so that the two actors differ.
-        let difference = (witnesses | 1 << 63) & !SHARED_BITS;
+        let difference = (witnesses | 1 << 63) & !BITS_SHARED_BY_OWN_ACTORS;
         Incarnation(self.actor(partition, me).0 ^ difference)
     }
 
@@ -153,7 +154,8 @@ impl Counters {
         me: Incarnation,
         actor: Incarnation,
     ) -> bool {
-        (actor.0 & SHARED_BITS) == (self.actor(partition, me).0 & SHARED_BITS)
+        (actor.0 & BITS_SHARED_BY_OWN_ACTORS)
+            == (self.actor(partition, me).0 & BITS_SHARED_BY_OWN_ACTORS)
     }
 
     /// Adds to `batch` that this node is a new actor in a partition from now on, because it no longer has all
@@ -164,7 +166,7 @@ impl Counters {
         // A node that has never reserved a counter here has no writes to lose.
         let has_reserved = reservation.end > 0;
         if has_reserved {
-            put_reservation(partition, reservation.end, reservation.next_renewals(now), batch);
+            put_reservation(partition, reservation.end, reservation.next_actor_number(now), batch);
         }
     }
 
@@ -173,7 +175,7 @@ impl Counters {
         // The new actor has made no writes yet, so it cannot have lost any.
         self.unclaimed.remove(&partition);
         if let Some(reservation) = self.reservations.get_mut(&partition) {
-            reservation.renewals = reservation.next_renewals(now);
+            reservation.actor_number = reservation.next_actor_number(now);
         }
     }
 
@@ -200,17 +202,20 @@ impl Counters {
     }
 
     /// Notes that another owner holds the same values in a partition, so it has no write that this node has lost.
-    pub(super) fn note_equal(&mut self, partition: PartitionId, owner: NodeId) {
+    pub(super) fn note_equal_root(&mut self, partition: PartitionId, owner: NodeId) {
         if let Some(unclaimed) = self.unclaimed.get_mut(&partition) {
-            unclaimed.equal.insert(owner);
+            unclaimed.equal_owners.insert(owner);
         }
     }
 
-    /// Claims each partition in which all other owners have [held the same values](Self::note_equal). `others` lists
-    /// the other owners of a partition.
-    pub(super) fn claim<I: Iterator<Item = NodeId>>(&mut self, others: impl Fn(PartitionId) -> I) {
+    /// Claims each partition in which all other owners have [held the same values](Self::note_equal_root).
+    pub(super) fn claim<I: Iterator<Item = NodeId>>(
+        &mut self,
+        other_owners: impl Fn(PartitionId) -> I,
+    ) {
         self.unclaimed.retain(|partition, unclaimed| {
-            let are_all_equal = others(*partition).all(|owner| unclaimed.equal.contains(&owner));
+            let are_all_equal =
+                other_owners(*partition).all(|owner| unclaimed.equal_owners.contains(&owner));
             !are_all_equal
         });
     }
@@ -224,7 +229,7 @@ impl Counters {
     /// the first start of the folder.
     fn reservation_mut(&mut self, partition: PartitionId) -> &mut Reservation {
         self.reservations.entry(partition).or_insert_with(|| {
-            if self.has_past {
+            if self.was_opened_before {
                 self.unclaimed.insert(partition, Unclaimed::default());
             }
             Reservation::default()
@@ -258,8 +263,9 @@ pub fn parse_reservation_key(bytes: &[u8]) -> Option<PartitionId> {
     Some(PartitionId(u16::from_be_bytes(number)))
 }
 
-fn put_reservation(partition: PartitionId, end: u64, renewals: u64, batch: &mut Batch) {
-    batch.put(reservation_key(partition), format::encode(&node::Reservation { end, renewals }));
+fn put_reservation(partition: PartitionId, end: u64, actor_number: u64, batch: &mut Batch) {
+    let stored = node::Reservation { end, renewals: actor_number };
+    batch.put(reservation_key(partition), format::encode(&stored));
 }
 
 /// Decodes a stored reservation: its last counter, and the number that names the node's current actor.
@@ -347,7 +353,7 @@ mod tests {
             for owner in owners {
                 counters.claim(|_| owners.into_iter());
                 assert_eq!(counters.claimed(partition), 0);
-                counters.note_equal(partition, owner);
+                counters.note_equal_root(partition, owner);
             }
             counters.claim(|_| owners.into_iter());
             assert_eq!(counters.claimed(partition), counter);

@@ -43,9 +43,9 @@ const TOMBSTONES_MAX: usize = 10_000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Summary {
     /// The hash of the key and its live values; zero if there are none.
-    values: u64,
+    values_hash: u64,
     /// The hash of the key and the deletes beside those values; zero if there are none.
-    deletes: u64,
+    deletes_hash: u64,
     /// Whether there is an object without a live value.
     is_tombstone: bool,
     /// When the first of the values expires, if any does.
@@ -58,8 +58,8 @@ impl Summary {
     pub(crate) fn of(key: &[u8], object: Option<&Object>) -> Self {
         let Some(object) = object else { return Self::default() };
         Self {
-            values: hash_of(key, object.live()),
-            deletes: hash_of(key, object.concurrent_deletes()),
+            values_hash: hash_of(key, object.live()),
+            deletes_hash: hash_of(key, object.concurrent_deletes()),
             is_tombstone: !object.is_live(),
             expires: object.first_end(),
             bytes: (key.len() + object.value_bytes()) as u64,
@@ -67,12 +67,16 @@ impl Summary {
     }
 
     fn has_value(self) -> bool {
-        self.values != 0
+        self.values_hash != 0
     }
 
     /// What the object adds to its leaf.
     fn hash(self) -> u64 {
-        if is_injected(Bug::DeletesNotCompared) { self.values } else { self.values ^ self.deletes }
+        if is_injected(Bug::DeletesNotCompared) {
+            self.values_hash
+        } else {
+            self.values_hash ^ self.deletes_hash
+        }
     }
 }
 
@@ -101,7 +105,8 @@ pub(super) struct Change {
 impl Change {
     /// Whether a read would show the change.
     pub(super) fn is_visible(&self) -> bool {
-        (self.before.values, self.before.deletes) != (self.after.values, self.after.deletes)
+        (self.before.values_hash, self.before.deletes_hash)
+            != (self.after.values_hash, self.after.deletes_hash)
     }
 
     /// Whether the key has no value afterwards.
@@ -146,11 +151,11 @@ pub(crate) struct Tree {
     /// Whether there were too many tombstones to remember all of them.
     has_unlisted_tombstones: bool,
     /// The number of keys with a live value.
-    live: u64,
+    live_keys: u64,
     /// The keys with values that expire, by the time when the first one does.
     expiring: BTreeSet<(Wall, Bytes)>,
     /// The earliest time at which a key expires that `expiring` had to leave out, because there were too many.
-    forgotten_expiry: Option<Wall>,
+    first_unlisted_expiry: Option<Wall>,
 }
 
 impl Tree {
@@ -166,28 +171,29 @@ impl Tree {
 
     /// Whether the tree should be built again to find the tombstones that did not fit into `tombstones`. That pays off
     /// only once the list is less than half full.
-    pub(crate) fn misses_tombstones(&self) -> bool {
+    pub(crate) fn needs_rebuild_for_tombstones(&self) -> bool {
         self.has_unlisted_tombstones && self.tombstones.len() < TOMBSTONES_MAX / 2
     }
 
     /// Whether the tree must be built again to find expired values: no key in `expiring` has expired, but one that did
     /// not fit into that list has.
-    pub(crate) fn misses_expired(&self, now: Wall) -> bool {
-        self.forgotten_expiry.is_some_and(|end| end <= now) && self.expired(now).next().is_none()
+    pub(crate) fn needs_rebuild_for_expiry(&self, now: Wall) -> bool {
+        self.first_unlisted_expiry.is_some_and(|end| end <= now)
+            && self.expired(now).next().is_none()
     }
 
     /// Whether the node stores nothing of the partition.
     pub(crate) fn is_empty(&self) -> bool {
-        self.live == 0 && self.tombstones.is_empty() && !self.has_unlisted_tombstones
+        self.live_keys == 0 && self.tombstones.is_empty() && !self.has_unlisted_tombstones
     }
 
-    pub(crate) fn live(&self) -> u64 {
-        self.live
+    pub(crate) fn live_keys(&self) -> u64 {
+        self.live_keys
     }
 
     /// The hashes of `count` buckets. `count` is a power of two, at most [`LEAVES`].
     pub(crate) fn buckets(&self, count: usize) -> Vec<u64> {
-        debug_assert!(is_valid(count));
+        debug_assert!(is_valid_bucket_count(count));
         let mut buckets = vec![0; count];
         for (leaf, hash) in self.hashes.leaves.iter().enumerate() {
             // Adjacent leaves share a bucket: with 4 buckets, leaves 0 to 255 make the first.
@@ -217,10 +223,10 @@ impl Tree {
 
         self.hashes.replace(leaf, before.hash(), after.hash());
         if after.has_value() {
-            self.live += 1;
+            self.live_keys += 1;
         }
         if before.has_value() {
-            self.live = self.live.saturating_sub(1);
+            self.live_keys = self.live_keys.saturating_sub(1);
         }
 
         if !after.is_tombstone {
@@ -240,14 +246,14 @@ impl Tree {
         {
             self.expiring.remove(&last);
             let (last_end, _) = last;
-            self.forgotten_expiry =
-                Some(self.forgotten_expiry.map_or(last_end, |end| end.min(last_end)));
+            self.first_unlisted_expiry =
+                Some(self.first_unlisted_expiry.map_or(last_end, |end| end.min(last_end)));
         }
     }
 }
 
 /// Whether a tree can have this number of buckets.
-pub(crate) fn is_valid(buckets: usize) -> bool {
+pub(crate) fn is_valid_bucket_count(buckets: usize) -> bool {
     buckets.is_power_of_two() && buckets <= LEAVES
 }
 
@@ -269,9 +275,9 @@ fn leaf_of(key: &[u8], partitions: u16) -> usize {
 #[derive(Clone, Debug)]
 pub(crate) struct Trees {
     partitions: u16,
-    complete: BTreeMap<PartitionId, Tree>,
+    built: BTreeMap<PartitionId, Tree>,
     /// The partitions whose trees must be built, or built again.
-    due: BTreeSet<PartitionId>,
+    to_build: BTreeSet<PartitionId>,
     building: Option<Building>,
 }
 
@@ -285,10 +291,15 @@ pub(super) struct Building {
 }
 
 impl Trees {
+    /// The trees of a node that is no member, and so has no layout to say how many partitions there are.
+    pub(super) fn without_partitions() -> Self {
+        Self::new(0)
+    }
+
     /// The trees of a node that has just been opened. All of them must be built.
     pub(super) fn new(partitions: u16) -> Self {
-        let due = (0..partitions).map(PartitionId).collect();
-        Self { partitions, complete: BTreeMap::new(), due, building: None }
+        let to_build = (0..partitions).map(PartitionId).collect();
+        Self { partitions, built: BTreeMap::new(), to_build, building: None }
     }
 
     pub(crate) fn partitions(&self) -> u16 {
@@ -297,19 +308,19 @@ impl Trees {
 
     /// The tree of a partition, if it has been built.
     pub(crate) fn get(&self, partition: PartitionId) -> Option<&Tree> {
-        self.complete.get(&partition)
+        self.built.get(&partition)
     }
 
     /// All trees that have been built.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (PartitionId, &Tree)> {
-        self.complete.iter().map(|(partition, tree)| (*partition, tree))
+        self.built.iter().map(|(partition, tree)| (*partition, tree))
     }
 
     /// Applies a change that has been written to the store.
     pub(super) fn change(&mut self, change: &Change) {
         let Change { partition, key, before, after } = change;
         let leaf = leaf_of(key, self.partitions);
-        if let Some(tree) = self.complete.get_mut(partition) {
+        if let Some(tree) = self.built.get_mut(partition) {
             tree.change(leaf, key, *before, *after);
         }
 
@@ -325,32 +336,32 @@ impl Trees {
 
     /// Discards the tree of a partition and queues it to be built again, because it may no longer show what is stored.
     pub(super) fn rebuild(&mut self, partition: PartitionId) {
-        self.complete.remove(&partition);
+        self.built.remove(&partition);
         if self.building.as_ref().is_some_and(|building| building.partition == partition) {
             self.building = None;
         }
-        self.due.insert(partition);
+        self.to_build.insert(partition);
     }
 
     /// Queues the trees that are missing, because their partitions could not be read.
     pub(super) fn retry_unreadable(&mut self) {
         let building = self.building.as_ref().map(|building| building.partition);
         let is_missing = |partition: &PartitionId| {
-            !self.complete.contains_key(partition) && building != Some(*partition)
+            !self.built.contains_key(partition) && building != Some(*partition)
         };
-        self.due.extend((0..self.partitions).map(PartitionId).filter(is_missing));
+        self.to_build.extend((0..self.partitions).map(PartitionId).filter(is_missing));
     }
 
     /// Whether any tree must be built.
     pub(crate) fn are_due(&self) -> bool {
-        self.building.is_some() || !self.due.is_empty()
+        self.building.is_some() || !self.to_build.is_empty()
     }
 
     /// Takes out the tree to build next. Hand it back with [`Self::pause_building`] or [`Self::finish_building`], or
     /// drop it if its partition cannot be read.
     pub(super) fn next_to_build(&mut self) -> Option<Building> {
         self.building.take().or_else(|| {
-            let partition = self.due.pop_first()?;
+            let partition = self.to_build.pop_first()?;
             Some(Building { partition, next: Bytes::new(), tree: Tree::default() })
         })
     }
@@ -362,25 +373,26 @@ impl Trees {
 
     /// Uses a complete tree from now on.
     pub(super) fn finish_building(&mut self, building: Building) {
-        invariant!(
-            !self.complete.contains_key(&building.partition),
-            "only a missing tree is built"
-        );
-        self.complete.insert(building.partition, building.tree);
+        invariant!(!self.built.contains_key(&building.partition), "only a missing tree is built");
+        self.built.insert(building.partition, building.tree);
     }
 
     pub(super) fn check_invariants(&self) {
         let building = self.building.as_ref().map(|building| &building.partition);
         invariant!(
-            !self.due.iter().chain(building).any(|partition| self.complete.contains_key(partition)),
+            !self
+                .to_build
+                .iter()
+                .chain(building)
+                .any(|partition| self.built.contains_key(partition)),
             "no tree is in use while it must be built"
         );
-        for tree in self.complete.values() {
+        for tree in self.built.values() {
             invariant!(
-                tree.live > 0 || tree.root() == 0,
+                tree.live_keys > 0 || tree.root() == 0,
                 "only keys with live values count for the hash of a tree"
             );
-            invariant!(tree.expiring.len() as u64 <= tree.live, "only live values expire");
+            invariant!(tree.expiring.len() as u64 <= tree.live_keys, "only live values expire");
             invariant!(
                 tree.tombstones.len() <= TOMBSTONES_MAX && tree.expiring.len() <= EXPIRING_MAX,
                 "a tree remembers a limited number of keys"
@@ -463,7 +475,7 @@ mod tests {
         for (partition, tree) in trees.iter() {
             let expected = build(&objects, partition);
             assert_eq!(tree.root(), expected.root());
-            assert_eq!(tree.live(), expected.live());
+            assert_eq!(tree.live_keys(), expected.live_keys());
             assert_eq!(tree.tombstones(), expected.tombstones());
             for buckets in [1, 16, 256, LEAVES] {
                 assert_eq!(tree.buckets(buckets), expected.buckets(buckets));

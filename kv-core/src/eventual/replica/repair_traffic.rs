@@ -27,7 +27,7 @@ impl Traffic {
     /// Whether the recent traffic is low enough for another step of the repairs.
     pub(crate) fn is_within_rate_limit(&self, env: &Env<'_>) -> bool {
         let rate = env.settings.get(Setting::RepairBytesPerSecond);
-        self.throttle.wait(env.now.mono, rate).is_none()
+        self.throttle.time_to_wait(env.now.mono, rate).is_none()
     }
 
     /// Sends a message of anti-entropy once the log is durable up to `after`.

@@ -1,4 +1,4 @@
-//! The *feed* of a node: the latest keys whose values have changed in its store, and the watches that wait for more.
+//! The *feed* of a node: the latest keys whose values have changed in its store, and the requests that wait for more.
 //!
 //! No log orders the writes of this keyspace. So a client's watch follows the feeds of all members, with one request
 //! for each ([`crate::model::request::eventual::watch`]). A request waits here until the feed has news, or is forwarded
@@ -10,8 +10,6 @@
 //!
 //! A node records from its start, because a watch may be waiting for it to return. If the feed fills up before any
 //! watch has arrived, it pauses until one does.
-//!
-//! In this file, a `Watch` is one waiting request, and so only a part of the client's watch.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -41,12 +39,12 @@ use crate::requests::{Answer, InFlight, OpenRequest, Origin};
 const PAGE_KEYS: Limit = Limit { usual: 256, lowest: 8 };
 
 /// The maximum number of waiting requests. A watch has one for each member.
-const WATCHES_MAX: usize = 4_096;
+const REQUESTS_MAX: usize = 4_096;
 
 /// The longest wait for a change.
 const WAIT_MAX: Micros = Micros::from_millis(60_000);
 
-/// How long changes are collected before watches are answered.
+/// How long changes are collected before waiting requests are answered.
 const ANSWER_DELAY: Micros = Micros::from_millis(10);
 
 /// The feed of one node.
@@ -60,11 +58,11 @@ pub(crate) struct Feed {
     /// and its object to the number of that change in the feed.
     repaired: BTreeMap<u64, u64>,
     /// Whether this is the first feed of the data folder, so that no change has happened before it.
-    is_first: bool,
+    is_first_of_folder: bool,
     state: State,
-    watches: InFlight<Watch>,
-    /// When to look at the watches again. `None` if no watch waits.
-    due: Option<Mono>,
+    requests: InFlight<WaitingRequest>,
+    /// When to look at the waiting requests again. `None` if there are none.
+    answer_at: Option<Mono>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,15 +77,15 @@ enum State {
 
 /// A request that waits for a change.
 #[derive(Clone, Debug)]
-struct Watch {
+struct WaitingRequest {
     origin: Origin,
     request: WatchRequest,
     deadline: Mono,
-    /// Whether the watch follows the feed of another member, which sends the answer.
+    /// Whether the request is for the feed of another member, which sends the answer.
     is_forwarded: bool,
 }
 
-impl OpenRequest for Watch {
+impl OpenRequest for WaitingRequest {
     fn origin(&self) -> Origin {
         self.origin
     }
@@ -109,19 +107,19 @@ impl Feed {
             end,
             keys: VecDeque::new(),
             repaired: BTreeMap::new(),
-            is_first: boot == BootCount(1),
+            is_first_of_folder: boot == BootCount(1),
             state: State::Unwatched,
-            watches: InFlight::default(),
-            due: None,
+            requests: InFlight::default(),
+            answer_at: None,
         }
     }
 
-    pub(super) fn accepts_watches(&self) -> bool {
-        self.watches.len() < WATCHES_MAX
+    pub(super) fn has_room_for_request(&self) -> bool {
+        self.requests.len() < REQUESTS_MAX
     }
 
     /// Lets a request wait for this node's feed, or forwards it to the member whose feed it follows.
-    pub(super) fn watch(
+    pub(super) fn start_request(
         &mut self,
         env: &mut Env<'_>,
         me: NodeId,
@@ -132,26 +130,28 @@ impl Feed {
         let member = request.member;
         let wait = request.wait.min(WAIT_MAX);
         let is_forwarded = member != me;
-        let mut watch = Watch { origin, request, deadline: env.now.mono + wait, is_forwarded };
+        let mut waiting =
+            WaitingRequest { origin, request, deadline: env.now.mono + wait, is_forwarded };
 
         if !is_forwarded {
             // This also ends a pause.
             self.state = State::Watched;
         } else if env.peers.can_reach(member) && matches!(origin, Origin::Client(_)) {
             let epoch = env.layout.epoch;
-            let request = Box::new(EventualRequest::Watch(watch.request.clone()));
+            let request = Box::new(EventualRequest::Watch(waiting.request.clone()));
             let message = EventualMessage::Forward { correlation, epoch, request, timeout: wait };
             env.out.send(member, None, LogPosition::START, message);
 
             // The member may answer only at the end of the wait, so allow time for that answer to arrive.
-            watch.deadline = watch.deadline + env.settings.span(Setting::RequestTimeoutMs);
+            waiting.deadline = waiting.deadline + env.settings.span(Setting::RequestTimeoutMs);
         } else {
             // The member cannot be reached, or the request has been forwarded once already.
             return Answer::Eventual(Err(unreachable_member())).send(env.out, origin);
         }
 
-        if !self.try_answer(env, &mut watch) {
-            self.watches.insert(correlation, watch);
+        let is_answered = self.try_answer(env, &mut waiting);
+        if !is_answered {
+            self.requests.insert(correlation, waiting);
         }
     }
 
@@ -167,7 +167,7 @@ impl Feed {
                 // Nobody watches, so free the memory. The new id tells a later watch that it has missed changes.
                 self.keys = VecDeque::new();
                 self.state = State::Paused;
-                return self.interrupt();
+                return self.mark_gap();
             }
             self.keys.pop_front();
         }
@@ -176,8 +176,8 @@ impl Feed {
         self.keys.push_back(Bytes::copy_from_slice(key));
         self.end.changes += 1;
 
-        // If watches are waiting, answer them soon. Otherwise, `due` is `None` and stays so.
-        self.due = self.due.map(|due| due.min(env.now.mono + ANSWER_DELAY));
+        // If requests are waiting, answer them soon. Otherwise, `answer_at` is `None` and stays so.
+        self.answer_at = self.answer_at.map(|answer_at| answer_at.min(env.now.mono + ANSWER_DELAY));
     }
 
     /// Records that this node gives a key to an owner that lacked it, although nothing changes on this node.
@@ -213,24 +213,24 @@ impl Feed {
 
     /// Gives the feed a new id, because keys have changed without being recorded. Each watch then finds a gap. The
     /// recorded keys stay, and the watch reads them after the gap, because no other feed may have them.
-    pub(crate) fn interrupt(&mut self) {
+    pub(crate) fn mark_gap(&mut self) {
         self.end.feed = self.end.feed.wrapping_add(1);
-        self.is_first = false;
+        self.is_first_of_folder = false;
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Mono> {
-        self.due
+        self.answer_at
     }
 
-    /// Answers the watches that have changes to report, or have waited long enough.
-    pub(crate) fn answer_watches(&mut self, env: &mut Env<'_>) {
-        let is_due = self.due.take_if(|due| *due <= env.now.mono).is_some();
+    /// Answers the requests that have changes to report, or have waited long enough.
+    pub(crate) fn answer_due_requests(&mut self, env: &mut Env<'_>) {
+        let is_due = self.answer_at.take_if(|answer_at| *answer_at <= env.now.mono).is_some();
         if is_due {
-            // `try_answer` needs all of `self`, so the watches are taken out meanwhile. Those that it answers are
+            // `try_answer` needs all of `self`, so the requests are taken out meanwhile. Those that it answers are
             // dropped.
-            let mut watches = core::mem::take(&mut self.watches);
-            watches.extract(&mut |watch| self.try_answer(env, watch));
-            self.watches = watches;
+            let mut requests = core::mem::take(&mut self.requests);
+            requests.extract(&mut |waiting| self.try_answer(env, waiting));
+            self.requests = requests;
         }
     }
 
@@ -241,10 +241,10 @@ impl Feed {
         correlation: CorrelationId,
         result: Outcome,
     ) {
-        if self.watches.get(&correlation).is_some_and(|watch| watch.is_forwarded)
-            && let Some(watch) = self.watches.remove(&correlation)
+        if self.requests.get(&correlation).is_some_and(|waiting| waiting.is_forwarded)
+            && let Some(waiting) = self.requests.remove(&correlation)
         {
-            Answer::Eventual(result).send(env.out, watch.origin);
+            Answer::Eventual(result).send(env.out, waiting.origin);
         }
     }
 
@@ -253,52 +253,52 @@ impl Feed {
     /// The member may have restarted, which leaves a gap in its feed. The feeds of the other owners make up for one gap
     /// at a time. So the watch must find this gap before another feed has one too.
     pub(crate) fn on_link_down(&mut self, env: &mut Env<'_>, peer: NodeId) {
-        let mut follows_peer = |watch: &mut Watch| watch.request.member == peer;
-        for watch in self.watches.extract(&mut follows_peer) {
-            Answer::Eventual(Err(unreachable_member())).send(env.out, watch.origin);
+        let mut follows_peer = |waiting: &mut WaitingRequest| waiting.request.member == peer;
+        for waiting in self.requests.extract(&mut follows_peer) {
+            Answer::Eventual(Err(unreachable_member())).send(env.out, waiting.origin);
         }
     }
 
-    /// Forgets a watch that nobody waits for any more.
+    /// Forgets a request that nobody waits for any more.
     pub(crate) fn cancel(&mut self, id: RequestId) {
-        self.watches.cancel(id);
+        self.requests.cancel(id);
     }
 
     /// Ends all watches, because this node is no longer a member.
-    pub(crate) fn end_watches(&mut self, out: &mut Outbox) {
-        self.due = None;
-        for watch in self.watches.take_all() {
-            if let Origin::Client(id) = watch.origin {
+    pub(crate) fn fail_all_requests(&mut self, out: &mut Outbox) {
+        self.answer_at = None;
+        for waiting in self.requests.take_all() {
+            if let Origin::Client(id) = waiting.origin {
                 out.reply(id, LogPosition::START, Err(unreachable_member()));
             }
         }
     }
 
-    /// Answers a watch if it has news or has waited long enough, and returns whether it did. Otherwise, sets the timer
-    /// for the watch's deadline.
-    fn try_answer(&mut self, env: &mut Env<'_>, watch: &mut Watch) -> bool {
-        let has_expired = watch.deadline <= env.now.mono;
-        if !watch.is_forwarded {
-            let page = self.page(&watch.request, env.settings.limit(PAGE_KEYS));
+    /// Answers a request if it has news or has waited long enough, and returns whether it did. Otherwise, sets the
+    /// timer for the request's deadline.
+    fn try_answer(&mut self, env: &mut Env<'_>, waiting: &mut WaitingRequest) -> bool {
+        let has_expired = waiting.deadline <= env.now.mono;
+        if !waiting.is_forwarded {
+            let page = self.page(&waiting.request, env.settings.limit(PAGE_KEYS));
             let has_news = page.gap || !page.keys.is_empty();
             // A request without a position only wants to learn where the feed ends.
-            let is_first_request = watch.request.after.is_none();
+            let is_first_request = waiting.request.after.is_none();
             if has_expired || has_news || is_first_request {
                 // The answer leaves only once the changes that it reports are durable.
                 let after = env.store.end();
                 let answer = Answer::Eventual(Ok(EventualReply::Changed(page)));
-                answer.send_after(env.out, watch.origin, None, after);
+                answer.send_after(env.out, waiting.origin, None, after);
                 return true;
             }
 
-            // No change so far has the watch's prefix, so the next look can skip them.
-            watch.request.after = Some(page.upto);
+            // No change so far has the request's prefix, so the next look can skip them.
+            waiting.request.after = Some(page.upto);
         } else if has_expired {
-            Answer::Eventual(Err(unreachable_member())).send(env.out, watch.origin);
+            Answer::Eventual(Err(unreachable_member())).send(env.out, waiting.origin);
             return true;
         }
 
-        self.due = earliest(self.due, Some(watch.deadline));
+        self.answer_at = earliest(self.answer_at, Some(waiting.deadline));
         false
     }
 
@@ -308,7 +308,7 @@ impl Feed {
         let mut after = request.after.unwrap_or(self.end);
         // The default position stands for the beginning of the folder's first feed. It has no id, so give it this
         // feed's. In any later feed, the ids differ, and the request finds a gap.
-        if self.is_first && after == FeedPosition::default() {
+        if self.is_first_of_folder && after == FeedPosition::default() {
             after.feed = self.end.feed;
         }
 

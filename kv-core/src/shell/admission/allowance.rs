@@ -35,7 +35,7 @@ const SMALL_BYTES: u64 = 4 << 10;
 #[derive(Clone, Debug)]
 pub(super) struct Allowance {
     /// The current allowance.
-    bytes: u64,
+    allowed_bytes: u64,
     /// The bytes of the open requests.
     open_bytes: u64,
     /// The bytes of all requests that have succeeded.
@@ -46,14 +46,13 @@ pub(super) struct Allowance {
     /// would raise it again while the queue of one link still grows.
     no_growth_until: Mono,
     /// The open requests that are not small, oldest first.
-    large_requests: BTreeSet<Start>,
-    /// The number of the last request.
-    last_number: u64,
+    large_requests: BTreeSet<RequestStart>,
+    last_request_number: u64,
 }
 
 /// When a request began. The number tells apart requests that began at the same time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Start {
+struct RequestStart {
     at: Mono,
     number: u64,
 }
@@ -61,9 +60,8 @@ struct Start {
 /// A request's own bytes, and the state of the [`Allowance`] when it began.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Measurement {
-    start: Start,
-    /// The bytes of the request itself.
-    size: u64,
+    start: RequestStart,
+    request_bytes: u64,
     /// The allowance at that time.
     allowed_bytes: u64,
     /// The bytes of the open requests, including this one.
@@ -75,40 +73,42 @@ pub(super) struct Measurement {
 impl Allowance {
     pub(super) fn new(timeout: Micros) -> Self {
         Self {
-            bytes: first_guess(timeout),
+            allowed_bytes: first_guess(timeout),
             open_bytes: 0,
             finished_bytes: 0,
             fastest: None,
             no_growth_until: Mono(0),
             large_requests: BTreeSet::new(),
-            last_number: 0,
+            last_request_number: 0,
         }
     }
 
     /// Whether the allowance is still the first guess, and may be too low. The window then lets queued requests wait
     /// longer. A guess that equals `BYTES_MIN` or `BYTES_MAX` does not count.
     pub(super) fn is_guess(&self, timeout: Micros) -> bool {
-        self.bytes == first_guess(timeout) && BYTES_MIN < self.bytes && self.bytes < BYTES_MAX
+        self.allowed_bytes == first_guess(timeout)
+            && BYTES_MIN < self.allowed_bytes
+            && self.allowed_bytes < BYTES_MAX
     }
 
     pub(super) fn bytes(&self) -> u64 {
-        if is_injected(Bug::WindowIgnoresLink) { BYTES_MAX } else { self.bytes }
+        if is_injected(Bug::WindowIgnoresLink) { BYTES_MAX } else { self.allowed_bytes }
     }
 
     /// Begins to measure a request.
     pub(super) fn begin(&mut self, request_bytes: u64, now: Mono) -> Measurement {
         self.open_bytes += request_bytes;
-        self.last_number += 1;
+        self.last_request_number += 1;
 
-        let start = Start { at: now, number: self.last_number };
+        let start = RequestStart { at: now, number: self.last_request_number };
         if request_bytes > SMALL_BYTES {
             self.large_requests.insert(start);
         }
 
         Measurement {
             start,
-            size: request_bytes,
-            allowed_bytes: self.bytes,
+            request_bytes,
+            allowed_bytes: self.allowed_bytes,
             open_bytes: self.open_bytes,
             finished_bytes: self.finished_bytes,
         }
@@ -124,15 +124,16 @@ impl Allowance {
     ) {
         // At least a microsecond, because it is used as a divisor.
         let took = (now - request.start.at).max(Micros(1));
-        self.open_bytes -= request.size;
+        self.open_bytes -= request.request_bytes;
         self.large_requests.remove(&request.start);
         if has_succeeded {
-            self.finished_bytes += request.size;
+            self.finished_bytes += request.request_bytes;
             self.update_fastest(&request, took);
         }
 
         let target = self.target(timeout);
-        if took > target && request.open_bytes > BYTES_MIN {
+        let was_slow_with_many_bytes = took > target && request.open_bytes > BYTES_MIN;
+        if was_slow_with_many_bytes {
             self.shrink(&request, took, target, now);
         } else if has_succeeded && self.no_growth_until <= now {
             self.grow(&request, took, target, now);
@@ -142,8 +143,8 @@ impl Allowance {
     /// Lowers the allowance to the bytes with which a slow request would have met the target. Growth then pauses for as
     /// long as the request was late.
     fn shrink(&mut self, request: &Measurement, took: Micros, target: Micros, now: Mono) {
-        let fitting = request.scale_to_target(request.open_bytes, took, target);
-        self.bytes = self.bytes.min(fitting).max(BYTES_MIN);
+        let bytes_within_target = request.scale_to_target(request.open_bytes, took, target);
+        self.allowed_bytes = self.allowed_bytes.min(bytes_within_target).max(BYTES_MIN);
 
         let lateness = Micros(took.0 - target.0);
         self.no_growth_until = self.no_growth_until.max(now + lateness);
@@ -156,19 +157,21 @@ impl Allowance {
 
         // The request may have used a faster link than older large requests that are still open. So if the oldest of
         // them has been open for longer than this request took, the rate is computed with that longer time.
-        let longest = self.large_requests.first().map_or(took, |oldest| took.max(now - oldest.at));
-        let fitting = request.scale_to_target(finished_meanwhile, longest, target);
+        let longest_time =
+            self.large_requests.first().map_or(took, |oldest| took.max(now - oldest.at));
+        let bytes_within_target = request.scale_to_target(finished_meanwhile, longest_time, target);
 
         // A small request may have overtaken the large ones, so the growth is limited by the request's own size. If
         // requests that fill the whole allowance each add this much, it grows by `GROWTH_FACTOR` in one round trip.
-        let most = self.bytes + request.size * (GROWTH_FACTOR - 1);
-        self.bytes = fitting.clamp(self.bytes, most);
+        let bytes_max = self.allowed_bytes + request.request_bytes * (GROWTH_FACTOR - 1);
+        self.allowed_bytes = bytes_within_target.clamp(self.allowed_bytes, bytes_max);
     }
 
     fn update_fastest(&mut self, request: &Measurement, took: Micros) {
         // A small request that was alone measures the bare round trip. Its time counts even if it is slower than the
         // fastest so far, because round trips can get longer.
-        let is_round_trip = request.open_bytes == request.size && request.size <= SMALL_BYTES;
+        let is_round_trip =
+            request.open_bytes == request.request_bytes && request.request_bytes <= SMALL_BYTES;
         if is_round_trip || self.fastest.is_none_or(|fastest| took <= fastest) {
             self.fastest = Some(took);
         }

@@ -39,14 +39,14 @@ const PAUSE_MIN: Micros = Micros::from_millis(2);
 pub const PAUSE_MAX: Micros = Micros::from_millis(50);
 
 /// The pause of [`Retry::After`].
-const RETRY_PAUSE: Micros = Micros::from_millis(100);
+const PAUSE_BETWEEN_ATTEMPTS: Micros = Micros::from_millis(100);
 
 /// For how long a key of a long list is tried again after it was refused as busy.
 const LONG_LIST_WAIT: Micros = Micros::from_millis(5_000);
 
 /// For how long a part of a range read is tried again after it was refused as busy. Other range reads may be the
 /// reason, and giving up would waste all earlier parts.
-const PART_WAIT: Micros = Micros::from_millis(10_000);
+const RANGE_PART_WAIT: Micros = Micros::from_millis(10_000);
 
 /// For how long a request to move a leadership is repeated, while the old leader hands over to the new one.
 const HAND_OVER_WAIT: Micros = Micros::from_millis(5_000);
@@ -88,20 +88,19 @@ pub struct Attempts {
     default_timeout: Micros,
     /// The timeout with which this request has arrived.
     timeout: Micros,
-    arrived: Mono,
+    arrived_at: Mono,
     /// How large the reply to the current attempt may be.
     limit: ReplyLimit,
     /// Whether the current attempt is a read with a guessed limit of at least [`LARGE_GUESS_BYTES`].
     is_large_guess: bool,
     /// When the current attempt began. During the pause before the next attempt, the time at which that one begins.
-    began: Mono,
+    attempt_began: Mono,
     /// When the current attempt got its place, if it has one.
-    admitted: Option<Mono>,
+    admitted_at: Option<Mono>,
     /// How long the current attempt may wait for its place and for a busy node. This wait does not count towards the
     /// request's timeout.
-    wait: Micros,
-    /// The next pause if the node is busy.
-    pause: Micros,
+    allowed_wait: Micros,
+    next_busy_pause: Micros,
 }
 
 impl Attempts {
@@ -128,13 +127,13 @@ impl Attempts {
             retry_policy,
             default_timeout,
             timeout: timeout.unwrap_or(default_timeout),
-            arrived: now,
+            arrived_at: now,
             limit,
             is_large_guess: false,
-            began: now,
-            admitted: None,
-            wait: allowed_wait(timeout, default_timeout),
-            pause: PAUSE_MIN,
+            attempt_began: now,
+            admitted_at: None,
+            allowed_wait: allowed_wait(timeout, default_timeout),
+            next_busy_pause: PAUSE_MIN,
         }
     }
 
@@ -176,7 +175,7 @@ impl Attempts {
         let bytes = self.request.bytes() + u64::from(large_reply_bytes);
         Some(Ticket {
             gate: self.gate?,
-            wait: self.wait,
+            wait: self.allowed_wait,
             bytes,
             default_timeout: self.default_timeout,
         })
@@ -188,14 +187,14 @@ impl Attempts {
     /// taken from the request's timeout, so the client gets its answer no later. For example, an attempt that may wait
     /// for 1 s and gets its place after 1.3 s loses 0.3 s of its timeout.
     pub fn on_admitted(&mut self, now: Mono) {
-        let overtime_max = Micros(self.wait.0 / 2);
+        let overtime_max = Micros(self.allowed_wait.0 / 2);
         // Subtracting a later time gives zero, so there is no overtime within the usual wait.
-        let overtime = (now - (self.began + self.wait)).min(overtime_max);
+        let overtime = (now - (self.attempt_began + self.allowed_wait)).min(overtime_max);
         // The overtime is deducted only once for each attempt.
-        if overtime.0 > 0 && self.admitted.is_none() {
+        if overtime.0 > 0 && self.admitted_at.is_none() {
             self.request.deduct(overtime, self.default_timeout);
         }
-        self.admitted = Some(now);
+        self.admitted_at = Some(now);
     }
 
     /// How long the request may keep its place without an answer. This applies only if its timeout is longer than the
@@ -213,10 +212,10 @@ impl Attempts {
     /// Returns the pause before the request is offered again to a node that is busy. The pause doubles with each call,
     /// up to `longest`. Returns `None` if the attempt has waited for too long, and has thus failed.
     pub fn pause_while_busy(&mut self, longest: Micros, now: Mono) -> Option<Micros> {
-        let pause = self.pause.min(longest).clamp(PAUSE_MIN, PAUSE_MAX);
-        self.pause = Micros(2 * pause.0);
+        let pause = self.next_busy_pause.min(longest).clamp(PAUSE_MIN, PAUSE_MAX);
+        self.next_busy_pause = Micros(2 * pause.0);
 
-        let has_time = now + pause <= self.began + self.wait;
+        let has_time = now + pause <= self.attempt_began + self.allowed_wait;
         if has_time { Some(pause) } else { None }
     }
 
@@ -224,11 +223,18 @@ impl Attempts {
     pub fn next(&mut self, error: &RequestError, now: Mono) -> Option<Retry> {
         // Reset what belongs to the attempt that has failed.
         let was_large_guess = core::mem::take(&mut self.is_large_guess);
-        let admitted = self.admitted.take().unwrap_or(now);
-        self.pause = PAUSE_MIN;
+        let admitted_at = self.admitted_at.take().unwrap_or(now);
+        self.next_busy_pause = PAUSE_MIN;
+
+        let growth = match self.kind() {
+            Some(Kind::Scan) => Growth::Fourfold,
+            Some(_) => Growth::AsNeeded,
+            // The request needs no place, like that of a watch.
+            None => Growth::Twofold,
+        };
 
         // If another limit may help, the next attempt begins at once. Otherwise `retry_later` decides.
-        self.limit = match larger_limit(self.limit, self.kind(), error) {
+        self.limit = match larger_limit(self.limit, growth, error) {
             Some(limit) => limit,
             // The guess was the size of another request's reply, and must not get this request refused.
             None if was_large_guess && *error == RequestError::Busy => REPLY_LIMIT_MIN,
@@ -237,10 +243,10 @@ impl Attempts {
 
         // The next attempt gets only what is left of the wait and of the timeout. The two are counted separately, so
         // the time in the queue never shortens the time that the node has for the request.
-        let waited = admitted - self.began;
-        self.wait = Micros(self.wait.0.saturating_sub(waited.0));
-        self.request.deduct(now - admitted, self.default_timeout);
-        self.began = now;
+        let waited = admitted_at - self.attempt_began;
+        self.allowed_wait = Micros(self.allowed_wait.0.saturating_sub(waited.0));
+        self.request.deduct(now - admitted_at, self.default_timeout);
+        self.attempt_began = now;
         Some(Retry::Now)
     }
 
@@ -252,38 +258,38 @@ impl Attempts {
             return None;
         };
 
-        self.began = now + RETRY_PAUSE;
+        self.attempt_began = now + PAUSE_BETWEEN_ATTEMPTS;
         let has_moved = *reply == Reply::Strong(StrongReply::Leader(to));
         let may_ask_again =
-            self.retry_policy != RetryPolicy::None && now < self.arrived + HAND_OVER_WAIT;
-        if !has_moved && may_ask_again { Some(Retry::After(RETRY_PAUSE)) } else { None }
+            self.retry_policy != RetryPolicy::None && now < self.arrived_at + HAND_OVER_WAIT;
+        if !has_moved && may_ask_again { Some(Retry::After(PAUSE_BETWEEN_ATTEMPTS)) } else { None }
     }
 
     /// Prepares an attempt after a pause, if the error and the retry policy allow one.
     fn retry_later(&mut self, error: &RequestError, now: Mono) -> Option<Retry> {
-        self.began = now + RETRY_PAUSE;
+        self.attempt_began = now + PAUSE_BETWEEN_ATTEMPTS;
 
-        let goes_on = match (error, self.retry_policy) {
+        let may_retry = match (error, self.retry_policy) {
             // `next` has found no larger limit, so waiting does not help either.
             (RequestError::Unavailable(Unavailable::ReplyTooLarge { .. }), _) => false,
             (RequestError::Unavailable(_), RetryPolicy::Timeout) => {
                 let time_left = self.shorten_timeout();
                 // With less time left, a write might begin but not end in time.
-                time_left > RETRY_PAUSE
+                time_left > PAUSE_BETWEEN_ATTEMPTS
             }
             (RequestError::Unavailable(_), RetryPolicy::List { until, .. }) => now < until,
             (RequestError::Busy, RetryPolicy::List { is_long, .. }) => {
-                is_long && now < self.arrived + LONG_LIST_WAIT
+                is_long && now < self.arrived_at + LONG_LIST_WAIT
             }
             (RequestError::Busy, RetryPolicy::Timeout) => {
-                self.is_part_of_range() && now < self.arrived + PART_WAIT
+                self.is_part_of_range() && now < self.arrived_at + RANGE_PART_WAIT
             }
             _ => false,
         };
 
         // Unlike an attempt that begins at once, one after a pause gets a whole new wait.
-        self.wait = allowed_wait(timeout_of(&self.request), self.default_timeout);
-        if goes_on { Some(Retry::After(RETRY_PAUSE)) } else { None }
+        self.allowed_wait = allowed_wait(timeout_of(&self.request), self.default_timeout);
+        if may_retry { Some(Retry::After(PAUSE_BETWEEN_ATTEMPTS)) } else { None }
     }
 
     /// Sets the request's timeout to the time that is left when the next attempt begins, and returns that time.
@@ -291,9 +297,9 @@ impl Attempts {
     /// Some kinds of request have no field for a timeout. Those stay as they are, and the default timeout is assumed.
     fn shorten_timeout(&mut self) -> Micros {
         let Some(timeout) = self.request.timeout_mut() else {
-            return self.arrived + self.default_timeout - self.began;
+            return self.arrived_at + self.default_timeout - self.attempt_began;
         };
-        let time_left = self.arrived + self.timeout - self.began;
+        let time_left = self.arrived_at + self.timeout - self.attempt_began;
         *timeout = Some(time_left);
         time_left
     }
@@ -315,10 +321,19 @@ fn allowed_wait(timeout: Option<Micros>, default_timeout: Micros) -> Micros {
     Micros(shorter.0 / 2)
 }
 
-/// The limit for the next attempt, if the error says that `limit` was too low. `kind` is `None` for a watch.
+/// By how much a limit grows if it was too low. A page of a scan or the changes for a watch may have grown by the next
+/// attempt, so these get room to spare.
+#[derive(Clone, Copy)]
+pub(super) enum Growth {
+    AsNeeded,
+    Twofold,
+    Fourfold,
+}
+
+/// The limit for the next attempt, if the error says that `limit` was too low.
 pub(super) fn larger_limit(
     limit: ReplyLimit,
-    kind: Option<Kind>,
+    growth: Growth,
     error: &RequestError,
 ) -> Option<ReplyLimit> {
     let RequestError::Unavailable(Unavailable::ReplyTooLarge { bytes }) = *error else {
@@ -328,11 +343,10 @@ pub(super) fn larger_limit(
         return None;
     }
 
-    // A page of a scan or the changes for a watch may have grown by the next attempt, so these get room to spare.
-    let factor = match kind {
-        Some(Kind::Scan) => 4,
-        None => 2,
-        Some(_) => 1,
+    let factor = match growth {
+        Growth::AsNeeded => 1,
+        Growth::Twofold => 2,
+        Growth::Fourfold => 4,
     };
     let grown = limit.0.saturating_mul(factor).clamp(REPLY_LIMIT_MIN.0, GENEROUS_LIMIT_MAX);
     Some(ReplyLimit(bytes.max(grown)))

@@ -83,18 +83,18 @@ pub struct Pool<W> {
 #[derive(Clone, Debug)]
 struct Queue<W> {
     client: Client,
-    waiters: VecDeque<Waiter<W>>,
+    requests: VecDeque<WaitingRequest<W>>,
 }
 
 /// A waiting request. `amount` and `already_held` are those of its [`Demand`].
 #[derive(Clone, Debug)]
-struct Waiter<W> {
+struct WaitingRequest<W> {
     amount: u64,
     already_held: u64,
     since: Mono,
     /// The total amount of the requests that have overtaken this one while it was the first in its queue.
     overtaken_by: u64,
-    request: W,
+    handle: W,
 }
 
 impl Client {
@@ -157,61 +157,67 @@ impl<W> Pool<W> {
 
     /// Like [`Self::try_take`], but queues the request if it does not fit. `wait` is how long it may stay in the queue.
     /// The request is refused instead if the first one in its client's queue blocks it, and has already waited for a
-    /// quarter of that time. `request` makes the handle, and is called only if the request is queued.
+    /// quarter of that time. `make_handle` is called only if the request is queued.
     pub fn take(
         &mut self,
         demand: &Demand,
         wait: Micros,
         now: Mono,
-        request: impl FnOnce() -> W,
+        make_handle: impl FnOnce() -> W,
     ) -> Decision<()> {
-        if self.try_take(demand) {
+        let is_granted = self.try_take(demand);
+        if is_granted {
             return Decision::Granted(());
         }
 
         let Demand { ref client, amount, already_held } = *demand;
-        let waiters = self.waiters_of(client);
+        let requests = self.queue_of(client);
         let position = if already_held > 0 {
             // A request that already holds something goes first, because it gives that back only once it is done.
             0
         } else {
-            let is_congested = waiters.front().is_some_and(|first| {
+            let is_congested = requests.front().is_some_and(|first| {
                 !first.lets_overtake(amount) && first.since + Micros(wait.0 / 4) < now
             });
             if is_congested {
                 return Decision::Refused;
             }
             // Queue before the first request that this one may overtake, or else last.
-            waiters
+            requests
                 .iter()
                 .position(|earlier| earlier.lets_overtake(amount))
-                .unwrap_or(waiters.len())
+                .unwrap_or(requests.len())
         };
 
-        let waiter =
-            Waiter { amount, already_held, since: now, overtaken_by: 0, request: request() };
-        waiters.insert(position, waiter);
+        let waiting = WaitingRequest {
+            amount,
+            already_held,
+            since: now,
+            overtaken_by: 0,
+            handle: make_handle(),
+        };
+        requests.insert(position, waiting);
         Decision::Queued
     }
 
     /// The waiting requests of a client. If it has no queue, it gets an empty one behind all others.
-    fn waiters_of(&mut self, client: &Client) -> &mut VecDeque<Waiter<W>> {
+    fn queue_of(&mut self, client: &Client) -> &mut VecDeque<WaitingRequest<W>> {
         if let Some(index) = self.queues.iter().position(|queue| queue.client == *client) {
-            return &mut self.queues[index].waiters;
+            return &mut self.queues[index].requests;
         }
 
         let index = self.queues.len();
-        self.queues.push_back(Queue { client: client.clone(), waiters: VecDeque::new() });
-        &mut self.queues[index].waiters
+        self.queues.push_back(Queue { client: client.clone(), requests: VecDeque::new() });
+        &mut self.queues[index].requests
     }
 
     /// Removes a request that no longer waits from the queue of its client.
     pub fn withdraw(&mut self, client: &Client, is_withdrawn: impl Fn(&W) -> bool) {
         if let Some(queue) = self.queues.iter_mut().find(|queue| queue.client == *client)
             && let Some(index) =
-                queue.waiters.iter().position(|waiter| is_withdrawn(&waiter.request))
+                queue.requests.iter().position(|waiting| is_withdrawn(&waiting.handle))
         {
-            queue.waiters.remove(index);
+            queue.requests.remove(index);
         }
     }
 
@@ -271,14 +277,16 @@ impl<W> Pool<W> {
         let mut index = 0;
         while let Some(mut queue) = self.queues.remove(index) {
             // An empty queue is dropped.
-            let Some(first) = queue.waiters.front_mut() else { continue };
-            first.amount = weigh(&first.request, first.amount);
+            let Some(first) = queue.requests.front_mut() else { continue };
+            first.amount = weigh(&first.handle, first.amount);
 
-            if self.take_if_allowed(&queue.client, first.amount, first.already_held, index) {
-                let Waiter { amount, already_held, request, .. } =
-                    queue.waiters.pop_front().expect("the queue has a first request");
+            let is_served =
+                self.take_if_allowed(&queue.client, first.amount, first.already_held, index);
+            if is_served {
+                let WaitingRequest { amount, already_held, handle, .. } =
+                    queue.requests.pop_front().expect("the queue has a first request");
                 let demand = Demand { client: queue.client.clone(), amount, already_held };
-                served.push((demand, request));
+                served.push((demand, handle));
                 // The client goes to the back, so the others get their turn first.
                 self.queues.push_back(queue);
             } else {
@@ -303,15 +311,15 @@ impl<W> Pool<W> {
         self.held.len() as u64
     }
 
-    /// Takes an amount if it fits, is within the client's share, and may overtake the first `ahead` queues, which are
-    /// those whose turn comes earlier. The first request in each of those queues then counts as overtaken, which brings
-    /// it closer to being overdue.
+    /// Takes an amount if it fits, is within the client's share, and may overtake the first `queues_ahead` queues,
+    /// which are those whose turn comes earlier. The first request in each of those queues then counts as overtaken,
+    /// which brings it closer to being overdue.
     fn take_if_allowed(
         &mut self,
         client: &Client,
         amount: u64,
         already_held: u64,
-        ahead: usize,
+        queues_ahead: usize,
     ) -> bool {
         let Some(left) = self.capacity.checked_sub(self.used + amount) else { return false };
         // Rule 1: afterwards, the client must not hold more than is left. In a pool of 100, a client that holds 40 and
@@ -322,12 +330,12 @@ impl<W> Pool<W> {
         }
 
         // A request that already holds something never yields, because it holds what the others wait for.
-        if already_held == 0 && self.must_yield(client, amount, ahead) {
+        if already_held == 0 && self.must_yield(client, amount, queues_ahead) {
             return false;
         }
 
-        for queue in self.queues.iter_mut().take(ahead) {
-            if let Some(first) = queue.waiters.front_mut() {
+        for queue in self.queues.iter_mut().take(queues_ahead) {
+            if let Some(first) = queue.requests.front_mut() {
                 first.overtaken_by += amount;
             }
         }
@@ -337,22 +345,22 @@ impl<W> Pool<W> {
 
     /// Whether a request that holds `already_held` is the only request of its client that holds anything.
     fn is_sole_request(&self, client: &Client, already_held: u64) -> bool {
-        let held_by_others = self.held_by(client).saturating_sub(already_held);
+        let held_by_other_requests = self.held_by(client).saturating_sub(already_held);
         let long_lived = self.long_lived.get(client).copied().unwrap_or(0);
         // Long-lived amounts do not count as requests. But if they take more than a quarter of the pool, they do.
         // Otherwise, they and the sole request together could leave nothing for other clients.
         let exempt = if long_lived <= self.capacity / 4 { long_lived } else { 0 };
-        held_by_others <= exempt
+        held_by_other_requests <= exempt
     }
 
-    /// Whether a new request must wait for an overdue one at the front of the first `ahead` queues.
+    /// Whether a new request must wait for an overdue one at the front of the first `queues_ahead` queues.
     ///
     /// An overdue request holds up the later requests of its own client, except for much smaller ones. It holds up
     /// other clients only if it is its client's sole request. Otherwise, it can wait for its client's other requests to
     /// give something back. So a client cannot block the others by asking for more than its share.
-    fn must_yield(&self, client: &Client, amount: u64, ahead: usize) -> bool {
-        self.queues.iter().take(ahead).any(|queue| {
-            let Some(first) = queue.waiters.front() else { return false };
+    fn must_yield(&self, client: &Client, amount: u64, queues_ahead: usize) -> bool {
+        self.queues.iter().take(queues_ahead).any(|queue| {
+            let Some(first) = queue.requests.front() else { return false };
             if !first.is_overdue() {
                 return false;
             }
@@ -365,7 +373,7 @@ impl<W> Pool<W> {
     }
 }
 
-impl<W> Waiter<W> {
+impl<W> WaitingRequest<W> {
     /// Whether a new request of the same client, for this amount, may go before this one.
     fn lets_overtake(&self, amount: u64) -> bool {
         self.already_held == 0 && amount <= self.amount / OVERTAKING_RATIO

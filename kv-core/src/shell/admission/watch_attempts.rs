@@ -7,7 +7,7 @@
 //! A watch that ends makes its client begin anew, which takes even more memory. So a watch waits for memory for longer
 //! than other requests do.
 
-use super::attempts::larger_limit;
+use super::attempts::{Growth, larger_limit};
 use super::{PAUSE_MAX, REPLY_LIMIT_MIN};
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::request::ReplyLimit;
@@ -21,7 +21,7 @@ const WAIT_IN_TIMEOUTS: u64 = 5;
 pub struct WatchAttempts {
     limit: ReplyLimit,
     /// For how long the request may wait for memory.
-    wait_limit: Micros,
+    wait_max: Micros,
     /// When the request first found no memory.
     waits_since: Option<Mono>,
 }
@@ -32,7 +32,7 @@ impl WatchAttempts {
     pub fn new(default_timeout: Micros) -> Self {
         Self {
             limit: REPLY_LIMIT_MIN,
-            wait_limit: Micros(default_timeout.0 * WAIT_IN_TIMEOUTS),
+            wait_max: Micros(default_timeout.0 * WAIT_IN_TIMEOUTS),
             waits_since: None,
         }
     }
@@ -50,7 +50,7 @@ impl WatchAttempts {
     /// [`Unavailable::ReplyTooLarge`] once the watch has waited too long, which ends it.
     pub fn pause_for_memory(&mut self, now: Mono) -> Result<Micros, Unavailable> {
         let waits_since = *self.waits_since.get_or_insert(now);
-        if now <= waits_since + self.wait_limit {
+        if now <= waits_since + self.wait_max {
             Ok(PAUSE_MAX)
         } else {
             Err(Unavailable::ReplyTooLarge { bytes: self.limit.0 })
@@ -60,7 +60,7 @@ impl WatchAttempts {
     /// Prepares another attempt with a larger limit, if the error calls for one. Otherwise, returns false, and the
     /// watch gets the error.
     pub fn next(&mut self, error: &RequestError) -> bool {
-        let Some(larger) = larger_limit(self.limit, None, error) else { return false };
+        let Some(larger) = larger_limit(self.limit, Growth::Twofold, error) else { return false };
         self.limit = larger;
         true
     }

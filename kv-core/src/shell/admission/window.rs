@@ -28,13 +28,13 @@ const CLIENT_ROOM: u64 = allowance::BYTES_MAX;
 const REQUEST_ROOM_MAX: u64 = CLIENT_ROOM / 4 * 3;
 
 /// The room for a request without its values.
-const REQUEST_ROOM: u64 = 2 << 10;
+const EMPTY_REQUEST_ROOM: u64 = 2 << 10;
 
 /// The least room for the values of a scan. It may read much more than it returns.
-const SCAN_ROOM: u64 = 250 << 10;
+const SCAN_ROOM_MIN: u64 = 250 << 10;
 
 /// About what a request sends besides its values, in bytes.
-const REQUEST_BYTES: u64 = 64;
+const REQUEST_OVERHEAD_BYTES: u64 = 64;
 
 /// The limit on one kind of work. `W` is the shell's handle for a request that waits.
 #[derive(Clone, Debug)]
@@ -42,15 +42,15 @@ pub(super) struct Window<W> {
     pool: Pool<Queued<W>>,
     allowance: Allowance,
     /// The work that has lately been finished.
-    finished: Rate,
+    finished_work: Rate,
     /// The size of the last reply, in bytes. It serves as a guess at the size of the next one.
-    last_reply: u64,
+    last_reply_bytes: u64,
 }
 
 /// A request that waits for a place.
 #[derive(Clone, Debug)]
 struct Queued<W> {
-    size: Size,
+    cost: Cost,
     ticket: Ticket,
     waiter: W,
 }
@@ -63,7 +63,7 @@ pub struct Place {
     gate: Gate,
     /// The request timeout in the settings, even if this request has its own.
     default_timeout: Micros,
-    /// The [`Size::work`] of the request.
+    /// The [`Cost::work`] of the request.
     work: u64,
     /// What the allowance has noted at the start of the request, and gets back at its end.
     measurement: Measurement,
@@ -71,7 +71,7 @@ pub struct Place {
 
 /// The two measures from which the room for a request follows.
 #[derive(Clone, Copy, Debug)]
-struct Size {
+struct Cost {
     /// The room for a request if links are no concern.
     work: u64,
     /// How much the request probably sends or receives.
@@ -80,21 +80,22 @@ struct Size {
 
 impl<W> Window<W> {
     pub(super) fn new(timeout: Micros, now: Mono) -> Self {
+        let finished_lately = 0;
         Self {
-            pool: Pool::new(capacity(0)),
+            pool: Pool::new(capacity(finished_lately)),
             allowance: Allowance::new(timeout),
-            finished: Rate::new(now),
-            last_reply: 0,
+            finished_work: Rate::new(now),
+            last_reply_bytes: 0,
         }
     }
 
-    pub(super) fn last_reply(&self) -> u64 {
-        self.last_reply
+    pub(super) fn last_reply_bytes(&self) -> u64 {
+        self.last_reply_bytes
     }
 
     /// How long a queued request may wait. The request gets half as long again while the allowance is a first guess,
     /// because on a link with a high latency the allowance needs more than the normal wait to grow.
-    pub(super) fn wait(&self, ticket: &Ticket) -> Micros {
+    pub(super) fn allowed_wait(&self, ticket: &Ticket) -> Micros {
         let is_guess = self.allowance.is_guess(ticket.default_timeout);
         let extra = if is_guess { ticket.wait.0 / 2 } else { 0 };
         Micros(ticket.wait.0 + extra)
@@ -108,12 +109,12 @@ impl<W> Window<W> {
         now: Mono,
         waiter: impl FnOnce() -> W,
     ) -> Decision<Place> {
-        let size = Size::of(&ticket, self.last_reply);
+        let cost = Cost::of(&ticket, self.last_reply_bytes);
         let demand =
-            Demand { client: client.clone(), amount: size.room(&self.allowance), already_held: 0 };
-        let queued = || Queued { size, ticket, waiter: waiter() };
+            Demand { client: client.clone(), amount: cost.room(&self.allowance), already_held: 0 };
+        let queued = || Queued { cost, ticket, waiter: waiter() };
         let decision = self.pool.take(&demand, ticket.wait, now, queued);
-        decision.map(|()| self.place(demand, size, &ticket, now))
+        decision.map(|()| self.create_place(demand, cost, &ticket, now))
     }
 
     /// Removes a request from its queue. Returns the requests that are admitted instead.
@@ -124,7 +125,7 @@ impl<W> Window<W> {
         is_withdrawn: impl Fn(&W) -> bool,
     ) -> Vec<(W, Place)> {
         self.pool.withdraw(client, |queued| is_withdrawn(&queued.waiter));
-        self.admit(now)
+        self.admit_queued(now)
     }
 
     /// Gives up a place, and adapts the window to how the request went. `reply_bytes` is `None` if it has failed.
@@ -138,7 +139,7 @@ impl<W> Window<W> {
         // Only remember the size for reads and transactions. The reply to a causal write repeats its value, which says
         // nothing about the next write.
         if place.gate.kind.returns_values() {
-            self.last_reply = reply_bytes.unwrap_or(self.last_reply);
+            self.last_reply_bytes = reply_bytes.unwrap_or(self.last_reply_bytes);
         }
         let has_succeeded = reply_bytes.is_some();
         self.allowance.end(place.measurement, has_succeeded, place.default_timeout, now);
@@ -146,11 +147,11 @@ impl<W> Window<W> {
         // The room grows by the work that was finished in an eighth of the timeout.
         let work_done = if has_succeeded { place.work } else { 0 };
         let period = Micros(place.default_timeout.0 / 8);
-        let finished_lately = self.finished.add(work_done, now, period);
+        let finished_lately = self.finished_work.add(work_done, now, period);
         self.pool.set_capacity(capacity(finished_lately));
 
         self.pool.give_back(&place.demand.client, place.demand.amount);
-        self.admit(now)
+        self.admit_queued(now)
     }
 
     /// The longest pause before a request is offered again to a busy node.
@@ -161,30 +162,30 @@ impl<W> Window<W> {
     pub(super) fn longest_pause(&self, place: &Place) -> Micros {
         let held_room = self.pool.held_by(&place.demand.client);
         // One millisecond for each small request in the room that the client holds, times the number of clients.
-        Micros::from_millis(held_room * self.pool.clients() / REQUEST_ROOM)
+        Micros::from_millis(held_room * self.pool.clients() / EMPTY_REQUEST_ROOM)
     }
 
     /// Gives places to the waiting requests that fit now.
-    fn admit(&mut self, now: Mono) -> Vec<(W, Place)> {
+    fn admit_queued(&mut self, now: Mono) -> Vec<(W, Place)> {
         // The allowance may have changed while a request waited, so its room is computed again.
-        let served = self.pool.serve_weighed(|queued, _| queued.size.room(&self.allowance));
+        let served = self.pool.serve_weighed(|queued, _| queued.cost.room(&self.allowance));
         served
             .into_iter()
             .map(|(demand, queued)| {
-                let place = self.place(demand, queued.size, &queued.ticket, now);
+                let place = self.create_place(demand, queued.cost, &queued.ticket, now);
                 (queued.waiter, place)
             })
             .collect()
     }
 
     /// Creates the place for a request that has got its room, and begins to measure the request.
-    fn place(&mut self, demand: Demand, size: Size, ticket: &Ticket, now: Mono) -> Place {
-        let measurement = self.allowance.begin(size.bytes, now);
+    fn create_place(&mut self, demand: Demand, cost: Cost, ticket: &Ticket, now: Mono) -> Place {
+        let measurement = self.allowance.begin(cost.bytes, now);
         Place {
             demand,
             gate: ticket.gate,
             default_timeout: ticket.default_timeout,
-            work: size.work,
+            work: cost.work,
             measurement,
         }
     }
@@ -198,15 +199,15 @@ impl Place {
     }
 }
 
-impl Size {
-    fn of(ticket: &Ticket, last_reply: u64) -> Self {
-        let least = if ticket.gate.kind == Kind::Scan { SCAN_ROOM } else { 0 };
+impl Cost {
+    fn of(ticket: &Ticket, last_reply_bytes: u64) -> Self {
+        let room_min = if ticket.gate.kind == Kind::Scan { SCAN_ROOM_MIN } else { 0 };
         // `ticket.bytes` leaves out the first `REPLY_LIMIT_MIN` bytes of the reply. Guess that part from the last
         // reply.
-        let small_reply = last_reply.min(REPLY_LIMIT_MIN.0.into());
+        let small_reply = last_reply_bytes.min(REPLY_LIMIT_MIN.0.into());
         Self {
-            work: (REQUEST_ROOM + ticket.bytes.max(least)).min(REQUEST_ROOM_MAX),
-            bytes: REQUEST_BYTES + ticket.bytes + small_reply,
+            work: (EMPTY_REQUEST_ROOM + ticket.bytes.max(room_min)).min(REQUEST_ROOM_MAX),
+            bytes: REQUEST_OVERHEAD_BYTES + ticket.bytes + small_reply,
         }
     }
 

@@ -26,7 +26,7 @@ use bytes::Bytes;
 
 use super::feeds::Feeds;
 use super::signs_of_life::SignsOfLife;
-use super::{Answer, End, Env, Event, RETRY_PAUSE, Slot, Step, Watcher};
+use super::{Answer, End, Env, Event, NO_DELAY, RETRY_PAUSE, Slot, Step, Watcher};
 use crate::model::error::{RequestError, Unavailable, Unknown};
 use crate::model::id::{ClusterId, NodeId};
 use crate::model::request::Reply;
@@ -63,12 +63,12 @@ pub struct EventualWatch {
     /// The answers of members whose keys are yet to be reported, oldest first.
     pages: VecDeque<Page>,
     /// The reads that are open, if any.
-    reads: Option<Reads>,
+    reads: Option<OpenReads>,
     pace: Pace,
     /// Whether the last reads were for as many keys as the pace allows, so that more keys are probably waiting.
     has_backlog: bool,
     /// Maps the hash of a key to the hash of the writes in its last event.
-    last_events: BTreeMap<u64, u64>,
+    last_reported_writes: BTreeMap<u64, u64>,
     /// The steps that the shell has yet to take.
     steps: VecDeque<Step<Event<Record>>>,
 }
@@ -82,7 +82,7 @@ enum Phase {
         /// The cursor after the answers so far.
         found: Cursor,
         /// Whether the watch begins at the present, and not at a position that the client has given.
-        is_new: bool,
+        begins_now: bool,
     },
     /// The watch has begun, and reports changes.
     Following(SignsOfLife),
@@ -97,13 +97,13 @@ struct Page {
 
 /// Keys that are being read.
 #[derive(Clone, Debug)]
-struct Reads {
+struct OpenReads {
     records: Vec<Record>,
     /// How many of the reads have not been answered yet.
     awaited: usize,
     /// How many pages had arrived before the reads began. The keys that were read are removed only from those pages,
     /// because a later page may name a later change of the same key.
-    pages: usize,
+    pages_before: usize,
 }
 
 /// How keys are read.
@@ -124,26 +124,25 @@ impl EventualWatch {
     ///
     /// [`End::InvalidPosition`] if `after` is malformed, and [`End::Missed`] if it is from another cluster.
     pub fn open(layout: &Layout, prefix: Bytes, after: Option<&str>) -> Result<Self, End> {
-        let given = after.map(|text| cursor_in(text, layout.cluster)).transpose()?;
-        let is_new = given.is_none();
+        let given = after.map(|text| parse_position(text, layout.cluster)).transpose()?;
+        let begins_now = given.is_none();
         let found = given.unwrap_or_default();
         let feeds = Feeds::new(prefix, found.clone());
 
         let first_request = |&member| {
-            let after = if is_new { None } else { Some(found.position(member)) };
-            let no_wait = Micros(0);
-            feeds.request(member, after, no_wait)
+            let after = if begins_now { None } else { Some(found.position(member)) };
+            feeds.request(member, after, NO_DELAY)
         };
         Ok(Self {
             steps: layout.members.keys().map(first_request).collect(),
             cluster: layout.cluster,
-            phase: Phase::Opening { awaited: layout.members.len(), found, is_new },
+            phase: Phase::Opening { awaited: layout.members.len(), found, begins_now },
             feeds,
             pages: VecDeque::new(),
             reads: None,
             pace: Pace::Together,
             has_backlog: false,
-            last_events: BTreeMap::new(),
+            last_reported_writes: BTreeMap::new(),
         })
     }
 
@@ -155,7 +154,7 @@ impl EventualWatch {
 
     /// Queues the next steps, once all earlier ones have been taken. Returns when to plan again if no answer comes.
     fn plan_steps(&mut self, env: &Env<'_>) -> Result<Option<Mono>, End> {
-        let Phase::Following(signs) = &mut self.phase else { return Ok(None) };
+        let Phase::Following(signs_of_life) = &mut self.phase else { return Ok(None) };
 
         // A watch is *out of touch*, and ends, if it has not heard from the members for too long. But a member is not
         // asked again while its page waits here, so that time must not count.
@@ -178,21 +177,21 @@ impl EventualWatch {
                 self.pace = Pace::Together;
             }
 
-            if signs.is_in_round() && self.feeds.has_finished_round(env) {
+            if signs_of_life.is_in_round() && self.feeds.has_finished_round(env) {
                 // A round that took too long says nothing about the present, and earns no sign of life.
-                let may_give_sign = signs.end_round(env);
+                let may_give_sign = signs_of_life.end_round(env);
                 if may_give_sign {
                     self.steps.push_back(Step::Report(Event::Progress));
                 }
             }
         }
 
-        // `begin_round` does nothing, and returns false, unless a round is due.
-        if signs.begin_round(env.now) {
+        if signs_of_life.is_round_due(env.now) {
+            signs_of_life.begin_round(env.now);
             self.feeds.begin_round(env);
         }
         self.feeds.ask(env, &mut self.steps);
-        let deadline = earliest(signs.next_deadline(), self.feeds.check_in_touch(env)?);
+        let deadline = earliest(signs_of_life.next_deadline(), self.feeds.check_in_touch(env)?);
 
         if self.pages.is_empty() {
             self.has_backlog = false;
@@ -204,9 +203,9 @@ impl EventualWatch {
 
     /// Begins to read the oldest changed keys.
     fn begin_reads(&mut self, now: Mono) {
-        let (most, pause) = match self.pace {
-            Pace::Together => (READS_AT_ONCE, Micros(0)),
-            Pace::Singly => (1, Micros(0)),
+        let (keys_max, pause) = match self.pace {
+            Pace::Together => (READS_AT_ONCE, NO_DELAY),
+            Pace::Singly => (1, NO_DELAY),
             // The pause grows, because each attempt loads a value only to learn its size.
             Pace::Busy(since) => (1, (now - since).clamp(RETRY_PAUSE, PAUSE_MAX)),
         };
@@ -214,7 +213,7 @@ impl EventualWatch {
         // Several members report the same key, but one read is enough.
         let mut records = Vec::<Record>::new();
         for key in self.pages.iter().flat_map(|page| &page.changed.keys) {
-            if records.len() < most && records.iter().all(|record| record.key != key) {
+            if records.len() < keys_max && records.iter().all(|record| record.key != key) {
                 let slot = Slot::Read(records.len() as u64);
                 let options = QuorumOptions::default();
                 let get = EventualRequest::Get { key: key.clone(), options };
@@ -223,8 +222,9 @@ impl EventualWatch {
             }
         }
 
-        self.has_backlog = records.len() == most;
-        self.reads = Some(Reads { awaited: records.len(), records, pages: self.pages.len() });
+        self.has_backlog = records.len() == keys_max;
+        self.reads =
+            Some(OpenReads { awaited: records.len(), records, pages_before: self.pages.len() });
     }
 
     /// Stores the reply to a read, and reports the keys once all reads are answered.
@@ -240,15 +240,15 @@ impl EventualWatch {
 
         reads.awaited -= 1;
         if let Some(reads) = self.reads.take_if(|reads| reads.awaited == 0) {
-            self.report(reads);
+            self.report_records(reads);
         }
         Ok(())
     }
 
     /// Removes the keys that were read from their pages, and reports each key whose values the client does not have
     /// yet.
-    fn report(&mut self, Reads { records, pages, .. }: Reads) {
-        for page in self.pages.iter_mut().take(pages) {
+    fn report_records(&mut self, OpenReads { records, pages_before, .. }: OpenReads) {
+        for page in self.pages.iter_mut().take(pages_before) {
             page.changed.keys.retain(|key| records.iter().all(|record| record.key != key));
         }
 
@@ -257,15 +257,15 @@ impl EventualWatch {
             self.pace = Pace::Singly;
         }
         // Forgetting is harmless: it only lets some events be repeated.
-        if self.last_events.len() > REMEMBERED_MAX {
-            self.last_events.clear();
+        if self.last_reported_writes.len() > REMEMBERED_MAX {
+            self.last_reported_writes.clear();
         }
 
         for record in records {
             // A *dot* is the unique id of a write, so the same dots mean the same values.
             let dots: Vec<_> = record.values.iter().map(|value| value.dot).collect();
             let writes = hash::of_value(&(dots, record.has_concurrent_delete));
-            let last_sent = self.last_events.insert(hash::of(&record.key), writes);
+            let last_sent = self.last_reported_writes.insert(hash::of(&record.key), writes);
             if last_sent != Some(writes) {
                 self.steps.push_back(Step::Report(Event::Changed(record)));
                 self.feeds.on_change_reported();
@@ -275,17 +275,17 @@ impl EventualWatch {
 
     /// Cancels all open reads. They are repeated at a slower pace if that may help; otherwise, the watch ends.
     fn on_failed_read(&mut self, env: &Env<'_>, error: RequestError) -> Result<(), End> {
-        let count = self.reads.take().map_or(0, |reads| reads.records.len() as u64);
-        self.steps.extend((0..count).map(Slot::Read).map(Step::Cancel));
+        let open_reads = self.reads.take().map_or(0, |reads| reads.records.len() as u64);
+        self.steps.extend((0..open_reads).map(Slot::Read).map(Step::Cancel));
 
-        let limit = Micros(env.settings.span(Setting::RequestTimeoutMs).0 * BUSY_TIMEOUTS);
+        let busy_time_max = Micros(env.settings.span(Setting::RequestTimeoutMs).0 * BUSY_TIMEOUTS);
         let since = if let Pace::Busy(since) = self.pace { since } else { env.now };
         self.pace = match error {
-            RequestError::Busy if since + limit < env.now => return Err(End::Busy),
+            RequestError::Busy if since + busy_time_max < env.now => return Err(End::Busy),
             // Keep the time at which the node first was busy, so that the pauses grow and the limit is reached.
             RequestError::Busy => Pace::Busy(since),
             // Together, the values were too large. One at a time, they may fit.
-            RequestError::Unavailable(Unavailable::ReplyTooLarge { .. }) if count > 1 => {
+            RequestError::Unavailable(Unavailable::ReplyTooLarge { .. }) if open_reads > 1 => {
                 Pace::Singly
             }
             error => return Err(error.into()),
@@ -297,13 +297,13 @@ impl EventualWatch {
     /// it has lost changes. Their keys are not reported, and a watch that continues asks for them again.
     fn on_page(&mut self, now: Mono, member: NodeId, page: ChangedKeys) {
         match &mut self.phase {
-            Phase::Opening { found, is_new: true, .. } => found.begin(member, page.upto),
+            Phase::Opening { found, begins_now: true, .. } => found.begin(member, page.upto),
             Phase::Opening { found, .. } => found.advance(member, &page),
-            Phase::Following(signs) => {
+            Phase::Following(signs_of_life) => {
                 // The client needs the position after this page, which comes with the next sign of life.
                 let has_missed_changes = page.gap;
                 if has_missed_changes || !page.keys.is_empty() {
-                    signs.hurry(now);
+                    signs_of_life.hurry(now);
                 }
                 self.feeds.on_answer(member);
                 self.pages.push_back(Page { member, changed: page });
@@ -349,10 +349,10 @@ impl Watcher for EventualWatch {
         }
 
         // The watch begins once every member has answered or failed.
-        if let Phase::Opening { awaited, found, is_new } = &mut self.phase {
+        if let Phase::Opening { awaited, found, begins_now } = &mut self.phase {
             *awaited = awaited.saturating_sub(1);
             if *awaited == 0 {
-                self.feeds.begin(env, found, *is_new)?;
+                self.feeds.begin(env, found, *begins_now)?;
                 self.phase = Phase::Following(SignsOfLife::new(env.now));
                 self.steps.push_back(Step::Report(Event::Progress));
             }
@@ -363,8 +363,8 @@ impl Watcher for EventualWatch {
 
 /// Parses a position, which consists of a cursor and the id of its cluster. The members of another cluster, such as a
 /// restored one, cannot say what came after that position.
-fn cursor_in(position: &str, cluster: ClusterId) -> Result<Cursor, End> {
-    let (cursor, origin) = position.split_once('.').ok_or(End::InvalidPosition)?;
+fn parse_position(position: &str, cluster: ClusterId) -> Result<Cursor, End> {
+    let (cursor, cluster_of_position) = position.split_once('.').ok_or(End::InvalidPosition)?;
     let cursor = Cursor::from_text(cursor).ok_or(End::InvalidPosition)?;
-    if origin == cluster.to_string() { Ok(cursor) } else { Err(End::Missed) }
+    if cluster_of_position == cluster.to_string() { Ok(cursor) } else { Err(End::Missed) }
 }

@@ -22,7 +22,7 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
-use super::{End, Env, RETRY_PAUSE, Slot, Step};
+use super::{End, Env, NO_DELAY, RETRY_PAUSE, Slot, Step};
 use crate::model::id::{NodeId, PartitionId};
 use crate::model::request::eventual::EventualRequest;
 use crate::model::request::eventual::watch::{ChangedKeys, Cursor, FeedPosition, WatchRequest};
@@ -40,7 +40,7 @@ pub(super) struct Feeds {
     /// The members whose last request has failed.
     silent: BTreeSet<NodeId>,
     /// The members whose feeds have yet to be read to their ends in this round.
-    unread: BTreeSet<NodeId>,
+    unread_in_round: BTreeSet<NodeId>,
     /// Whether the client has received a position that includes the first answer of each member that is not silent.
     /// Until then, ending the watch could leave the client where it began; see `check_in_touch`.
     has_progressed: bool,
@@ -57,9 +57,9 @@ struct Member {
     active_at: Mono,
     /// Whether the latest request can show that the feed was read to its end. It cannot if it was sent before the
     /// latest gap or change of the layout was found, or before the round began.
-    is_request_recent: bool,
-    /// Whether the client has yet to be told of any page from this member. This serves `Feeds::has_progressed`.
-    is_new: bool,
+    can_request_show_end: bool,
+    /// Whether the client has been told of any page from this member. This serves `Feeds::has_progressed`.
+    has_reported_page: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,9 +67,9 @@ enum State {
     /// The member has no open request.
     Idle,
     /// The member was asked to answer at once.
-    Asked,
+    AskedAtOnce,
     /// The member was asked to answer when a key changes.
-    Waiting,
+    AskedToWait,
     /// The member has answered, and the keys in its answer are yet to be reported.
     Answered,
 }
@@ -81,8 +81,8 @@ impl Member {
             asked_at: now,
             heard_at: now,
             active_at: now,
-            is_request_recent: true,
-            is_new: true,
+            can_request_show_end: true,
+            has_reported_page: false,
         }
     }
 }
@@ -94,7 +94,7 @@ impl Feeds {
             cursor,
             members: BTreeMap::new(),
             silent: BTreeSet::new(),
-            unread: BTreeSet::new(),
+            unread_in_round: BTreeSet::new(),
             has_progressed: false,
         }
     }
@@ -106,17 +106,22 @@ impl Feeds {
     }
 
     /// Checks that the first answers of the members are enough to begin. `found` is the cursor after those answers. A
-    /// new watch (`is_new`) begins there, and a watch that continues keeps the cursor of its client.
-    pub(super) fn begin(&mut self, env: &Env<'_>, found: &Cursor, is_new: bool) -> Result<(), End> {
-        if !are_enough_without(env, &self.silent) {
+    /// new watch (`begins_now`) begins there, and a watch that continues keeps the cursor of its client.
+    pub(super) fn begin(
+        &mut self,
+        env: &Env<'_>,
+        found: &Cursor,
+        begins_now: bool,
+    ) -> Result<(), End> {
+        if !can_do_without(env, &self.silent) {
             return Err(End::OUT_OF_TOUCH);
         }
         if !found.is_complete(env.layout, &self.silent) {
             // A new watch cannot have missed anything. It only lacks answers.
-            return Err(if is_new { End::OUT_OF_TOUCH } else { End::Missed });
+            return Err(if begins_now { End::OUT_OF_TOUCH } else { End::Missed });
         }
 
-        if is_new {
+        if begins_now {
             self.cursor.clone_from(found);
         }
         Ok(())
@@ -130,7 +135,7 @@ impl Feeds {
         wait: Micros,
     ) -> Step<E> {
         let request = WatchRequest { member, prefix: self.prefix.clone(), after, wait };
-        let pause = if self.silent.contains(&member) { RETRY_PAUSE } else { Micros(0) };
+        let pause = if self.silent.contains(&member) { RETRY_PAUSE } else { NO_DELAY };
         Step::Ask(Slot::Changes(member.0), Box::new(EventualRequest::Watch(request).into()), pause)
     }
 
@@ -151,21 +156,21 @@ impl Feeds {
         let longest_wait = env.settings.span(Setting::ElectionTimeoutMs);
         for &id in env.layout.members.keys() {
             let member = self.members.entry(id).or_insert_with(|| Member::new(env.now));
-            let is_urgent = may_cover_gap(id) || self.unread.contains(&id);
+            let is_urgent = may_cover_gap(id) || self.unread_in_round.contains(&id);
             let state = match member.state {
                 // The member's wait is over, so its answer is under way. Do not replace that request: on a slow link,
                 // the watch could lose touch before the answer to a new one arrives.
-                State::Waiting if member.asked_at + longest_wait < env.now => continue,
-                State::Idle | State::Waiting if is_urgent => State::Asked,
-                State::Idle => State::Waiting,
+                State::AskedToWait if member.asked_at + longest_wait < env.now => continue,
+                State::Idle | State::AskedToWait if is_urgent => State::AskedAtOnce,
+                State::Idle => State::AskedToWait,
                 // An open request stays open, and a member whose keys are yet to be reported is not asked for more.
                 _ => continue,
             };
 
             member.state = state;
             member.asked_at = env.now;
-            member.is_request_recent = true;
-            let wait = if is_urgent { Micros(0) } else { longest_wait };
+            member.can_request_show_end = true;
+            let wait = if is_urgent { NO_DELAY } else { longest_wait };
             steps.push_back(self.request(id, Some(self.cursor.position(id)), wait));
         }
     }
@@ -196,28 +201,28 @@ impl Feeds {
         // `active_at` on by that much, but only the last page of the feed moves `heard_at`.
         let proof_lasts = Micros(env.settings.span(Setting::ElectionTimeoutMs).0 / 2);
         member.state = State::Idle;
-        member.is_new = false;
+        member.has_reported_page = true;
         member.active_at = env.now.min(member.asked_at.max(member.active_at) + proof_lasts);
         if page.is_last {
             member.heard_at = env.now.min(member.asked_at + proof_lasts);
         }
 
         // The answer to an outdated request does not show that the feed has been read to its end.
-        page.is_last &= member.is_request_recent;
+        page.is_last &= member.can_request_show_end;
         if page.is_last {
-            self.unread.remove(&id);
+            self.unread_in_round.remove(&id);
         }
 
         // If the page shows a new gap, only requests that are sent from now on can cover it.
         if self.cursor.needs_cover(id, &page) {
-            self.outdate_requests();
+            self.mark_requests_outdated();
         }
         self.cursor.advance(id, &page);
         self.follow_layout(env);
 
         if self.cursor.is_complete(env.layout, &self.silent) {
             Ok(())
-        } else if are_enough_without(env, &self.silent) {
+        } else if can_do_without(env, &self.silent) {
             Err(End::Missed)
         } else {
             // Another node may reach the members that cover the gap.
@@ -230,7 +235,7 @@ impl Feeds {
     /// Treats the members whose answers wait to be reported as just heard from. Such a member is not asked again
     /// meanwhile, so it would otherwise seem unreachable. The watch calls this while large values slow it down.
     pub(super) fn excuse_answered(&mut self, now: Mono) {
-        for member in self.answered() {
+        for member in self.members_with_unreported_keys() {
             member.asked_at = now;
             member.heard_at = now;
             member.active_at = now;
@@ -240,7 +245,7 @@ impl Feeds {
     /// Like [`Self::excuse_answered`], for a watch that has many keys to report, but advances only `active_at`. On a
     /// node that is much slower than the others, [`Self::check_in_touch`] ignores that time, and the watch still ends.
     pub(super) fn note_backlog(&mut self, now: Mono) {
-        for member in self.answered() {
+        for member in self.members_with_unreported_keys() {
             member.active_at = now;
         }
     }
@@ -248,11 +253,11 @@ impl Feeds {
     /// Notes that the client gets a change, and with it the cursor. This may set `has_progressed`.
     pub(super) fn on_change_reported(&mut self) {
         let is_reported_or_silent =
-            |(id, member): (&NodeId, &Member)| !member.is_new || self.silent.contains(id);
+            |(id, member): (&NodeId, &Member)| member.has_reported_page || self.silent.contains(id);
         self.has_progressed = self.has_progressed || self.members.iter().all(is_reported_or_silent);
     }
 
-    fn answered(&mut self) -> impl Iterator<Item = &mut Member> {
+    fn members_with_unreported_keys(&mut self) -> impl Iterator<Item = &mut Member> {
         self.members.values_mut().filter(|member| member.state == State::Answered)
     }
 
@@ -271,7 +276,7 @@ impl Feeds {
 
         let overdue = self.members.iter().filter(|(_, member)| deadline_of(member) <= env.now);
         let unheard = overdue.map(|(id, _)| *id).collect();
-        if !are_enough_without(env, &unheard) {
+        if !can_do_without(env, &unheard) {
             return Err(End::OUT_OF_TOUCH);
         }
 
@@ -282,33 +287,33 @@ impl Feeds {
 
     /// Begins a round, in which the feeds are read to their ends before a sign of life.
     pub(super) fn begin_round(&mut self, env: &Env<'_>) {
-        self.unread = env.layout.members.keys().copied().collect();
-        self.outdate_requests();
+        self.unread_in_round = env.layout.members.keys().copied().collect();
+        self.mark_requests_outdated();
     }
 
     /// Whether every write that was acknowledged before the round began was reported.
     pub(super) fn has_finished_round(&self, env: &Env<'_>) -> bool {
-        are_enough_without(env, &self.unread)
+        can_do_without(env, &self.unread_in_round)
     }
 
     /// Brings the cursor up to date with the layout. After partitions have moved, other feeds must cover its gaps anew.
     fn follow_layout(&mut self, env: &Env<'_>) {
         if self.cursor.is_behind(env.layout) {
-            self.outdate_requests();
+            self.mark_requests_outdated();
         }
         self.cursor.forget_covered_gaps(env.layout);
     }
 
     /// Marks all requests so far as too old to show that a feed has been read to its end.
-    fn outdate_requests(&mut self) {
+    fn mark_requests_outdated(&mut self) {
         for member in self.members.values_mut() {
-            member.is_request_recent = false;
+            member.can_request_show_end = false;
         }
     }
 }
 
 /// Whether the watch can do without the feeds of the `missing` members, for every partition.
-fn are_enough_without(env: &Env<'_>, missing: &BTreeSet<NodeId>) -> bool {
+fn can_do_without(env: &Env<'_>, missing: &BTreeSet<NodeId>) -> bool {
     if missing.is_empty() || is_injected(Bug::SilentFeedsIgnored) {
         return true;
     }

@@ -31,7 +31,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 pub use self::subject::Subject;
-use super::{Answer, End, RETRY_PAUSE, Slot, Step};
+use super::{Answer, End, NO_DELAY, RETRY_PAUSE, Slot, Step};
 use crate::model::error::{Code, RequestError, Unavailable};
 use crate::model::id::Revision;
 use crate::model::request::strong::{KeyChange, StrongReply};
@@ -58,11 +58,11 @@ pub enum News {
 
 /// The progress in a revision that is read in parts. That is always the revision after the watch's position.
 #[derive(Clone, Copy, Debug, Default)]
-struct Divided {
+struct DividedRevision {
     /// Where in the revision the next part begins.
     from: u32,
     /// Whether any part so far has contained changes.
-    has_reported: bool,
+    had_changes: bool,
     is_preview: bool,
 }
 
@@ -76,7 +76,7 @@ pub struct ShardWatch {
     /// The latest revision that the shard is known to have.
     head: Revision,
     /// Set while the next revision is read in parts.
-    divided: Option<Divided>,
+    divided: Option<DividedRevision>,
     phase: Phase,
     /// Whether the open request for changes waits until there is a change, instead of returning at once. Only then
     /// does the lack of an answer show that nothing has changed.
@@ -84,9 +84,9 @@ pub struct ShardWatch {
     /// Since when all requests for changes have failed.
     failing_since: Option<Mono>,
     /// If a request for changes is scheduled but not sent yet, the pause before it.
-    next_changes: Option<Micros>,
+    scheduled_changes_request: Option<Micros>,
     /// If a check is scheduled but not sent yet, the pause before it. The phase decides what the check asks.
-    next_check: Option<Micros>,
+    scheduled_check: Option<Micros>,
 }
 
 /// Which check the watch makes beside its request for changes.
@@ -95,7 +95,7 @@ enum Phase {
     /// The watch reads the head for the first time, within this timeout.
     Opening(Option<Micros>),
     /// The watch asks whether it may begin at its position, within this timeout.
-    Checking(Option<Micros>),
+    ProbingStart(Option<Micros>),
     /// The watch only asks for changes.
     Following,
     /// The first step of a confirmation: the watch reads the head.
@@ -105,7 +105,7 @@ enum Phase {
 }
 
 /// Schedules a request without a pause.
-const AT_ONCE: Option<Micros> = Some(Micros(0));
+const AT_ONCE: Option<Micros> = Some(NO_DELAY);
 
 /// For how many grace periods the shard may be without a leader before the watch ends. One grace period is enough for
 /// an election and a request.
@@ -117,7 +117,13 @@ impl ShardWatch {
     pub fn open(subject: Subject, after: Option<Revision>, timeout: Option<Micros>) -> Self {
         let following = Self::following(subject, Revision(0));
         let phase = Phase::Opening(timeout);
-        Self { position: after, phase, next_changes: None, next_check: AT_ONCE, ..following }
+        Self {
+            position: after,
+            phase,
+            scheduled_changes_request: None,
+            scheduled_check: AT_ONCE,
+            ..following
+        }
     }
 
     /// Continues after a revision that the caller has read itself.
@@ -131,8 +137,8 @@ impl ShardWatch {
             phase: Phase::Following,
             waits_for_change: true,
             failing_since: None,
-            next_changes: AT_ONCE,
-            next_check: None,
+            scheduled_changes_request: AT_ONCE,
+            scheduled_check: None,
         }
     }
 
@@ -159,13 +165,13 @@ impl ShardWatch {
     /// Begins to confirm that the watch has reported every change that is acknowledged by now. [`Self::is_confirmed`]
     /// says when that is done.
     pub(super) fn confirm(&mut self) {
-        self.check_in_phase(Phase::ReadingHead);
+        self.enter_phase_and_check(Phase::ReadingHead);
     }
 
     /// Enters a phase, and schedules its request.
-    fn check_in_phase(&mut self, phase: Phase) {
+    fn enter_phase_and_check(&mut self, phase: Phase) {
         self.phase = phase;
-        self.next_check = AT_ONCE;
+        self.scheduled_check = AT_ONCE;
     }
 
     pub(super) fn is_confirmed(&self) -> bool {
@@ -175,24 +181,26 @@ impl ShardWatch {
     /// Asks for changes again after a pause. That request returns at once, even if nothing has changed.
     pub(super) fn ask_again(&mut self, pause: Micros) {
         self.waits_for_change = false;
-        self.next_changes = Some(pause);
+        self.scheduled_changes_request = Some(pause);
     }
 
     /// Moves the scheduled requests to `steps`. `number` goes into their slots, and tells the owner which of its
     /// watches an answer is for.
     pub fn steps<E>(&mut self, number: u64, steps: &mut VecDeque<Step<E>>) {
-        if let Some(pause) = self.next_changes.take() {
+        if let Some(pause) = self.scheduled_changes_request.take() {
             let request = match self.divided {
-                Some(Divided { from, .. }) => self.subject.part(self.position().next(), from),
+                Some(DividedRevision { from, .. }) => {
+                    self.subject.part(self.position().next(), from)
+                }
                 None => self.subject.changes(self.position(), self.waits_for_change),
             };
             steps.push_back(Step::Ask(Slot::Changes(number), Box::new(request), pause));
         }
 
-        let Some(pause) = self.next_check.take() else { return };
+        let Some(pause) = self.scheduled_check.take() else { return };
         let (request, timeout) = match self.phase {
             Phase::Opening(timeout) => (self.subject.read_head(), timeout),
-            Phase::Checking(timeout) => (self.subject.probe(self.position), timeout),
+            Phase::ProbingStart(timeout) => (self.subject.probe(self.position), timeout),
             Phase::ReadingHead => (self.subject.read_head(), None),
             Phase::ReachingHead if self.waits_for_change => (self.subject.probe(None), None),
             // A request for changes that does not wait is answered soon, and `on_changes` then schedules the check
@@ -223,9 +231,11 @@ impl ShardWatch {
                 // No watched key has changed before the divided revision, so the position moves right up to it. The
                 // request that `on_changes` schedules is then replaced by one for the first part.
                 self.on_changes(Vec::new(), revision.previous());
-                self.divided =
-                    Some(Divided { is_preview: self.subject.previews, ..Divided::default() });
-                self.ask_again(Micros(0));
+                self.divided = Some(DividedRevision {
+                    is_preview: self.subject.previews,
+                    ..DividedRevision::default()
+                });
+                self.ask_again(NO_DELAY);
                 News::Nothing
             }
             (Slot::Changes(_), Ok(Reply::Strong(StrongReply::ChangesOf { changes, next }))) => {
@@ -259,13 +269,13 @@ impl ShardWatch {
         }
 
         self.waits_for_change = true;
-        self.next_changes = AT_ONCE;
+        self.scheduled_changes_request = AT_ONCE;
         self.failing_since = None;
         if self.phase == Phase::ReachingHead {
             // The check counts only if it follows a request for changes that waits at the replica. After an answer with
             // changes, more may be queued. So the next request does not wait, and the check is put off until one does.
             self.waits_for_change = changes.is_empty();
-            self.next_check = AT_ONCE;
+            self.scheduled_check = AT_ONCE;
         }
         News::Changes(changes)
     }
@@ -275,12 +285,12 @@ impl ShardWatch {
         let divided = self.divided.take().ok_or(End::UnexpectedReply)?;
         let Some(next) = next else { return Ok(self.on_last_part(divided, changes)) };
 
-        let has_reported = divided.has_reported || !changes.is_empty();
-        self.divided = Some(Divided { from: next, has_reported, ..divided });
+        let had_changes = divided.had_changes || !changes.is_empty();
+        self.divided = Some(DividedRevision { from: next, had_changes, ..divided });
         self.failing_since = None;
         // `next` does not advance while the shard is still removing the keys of a large delete. Pause in that case.
         let has_advanced = next != divided.from;
-        self.ask_again(if has_advanced { Micros(0) } else { RETRY_PAUSE });
+        self.ask_again(if has_advanced { NO_DELAY } else { RETRY_PAUSE });
 
         if changes.is_empty() {
             Ok(News::Nothing)
@@ -292,19 +302,20 @@ impl ShardWatch {
     }
 
     /// Takes the last part of a divided revision. A preview then starts over, and a real read moves the position.
-    fn on_last_part(&mut self, divided: Divided, changes: Vec<KeyChange>) -> News {
-        if divided.is_preview && divided.has_reported {
-            // The revision is now read for real. It may be divided differently this time. `has_reported` makes sure
+    fn on_last_part(&mut self, divided: DividedRevision, changes: Vec<KeyChange>) -> News {
+        if divided.is_preview && divided.had_changes {
+            // The revision is now read for real. It may be divided differently this time. `had_changes` makes sure
             // that it still ends with a `News::Part`, as the preview has announced.
-            self.divided = Some(Divided { has_reported: true, ..Divided::default() });
-            self.ask_again(Micros(0));
+            self.divided =
+                Some(DividedRevision { had_changes: true, ..DividedRevision::default() });
+            self.ask_again(NO_DELAY);
             return News::Preview { changes, is_last: true };
         }
 
         // If all earlier parts were empty, this one is reported as a whole revision.
         let revision = self.position().next();
         match self.on_changes(changes, revision) {
-            News::Changes(changes) if divided.has_reported => {
+            News::Changes(changes) if divided.had_changes => {
                 News::Part { revision, changes, is_last: true }
             }
             whole => whole,
@@ -326,9 +337,10 @@ impl ShardWatch {
         }
 
         // The node is in touch with the shard, so there is time for several rounds of votes, but not without limit.
-        let limit = Micros(GRACE_PERIODS_FOR_ELECTION * settings.watch_grace_period().0);
+        let election_time_max =
+            Micros(GRACE_PERIODS_FOR_ELECTION * settings.watch_grace_period().0);
         let failing_since = *self.failing_since.get_or_insert(now);
-        if failing_since + limit <= now {
+        if failing_since + election_time_max <= now {
             return Err(End::OUT_OF_TOUCH);
         }
         self.ask_again(RETRY_PAUSE);
@@ -338,19 +350,19 @@ impl ShardWatch {
     /// Takes the answer to a check, which is a revision of the shard, and goes on to the next phase.
     fn on_check(&mut self, answer: Result<Revision, RequestError>) -> Result<News, End> {
         match (self.phase, answer) {
-            (Phase::Opening(_) | Phase::Checking(_), Err(error)) => return Err(error.into()),
+            (Phase::Opening(_) | Phase::ProbingStart(_), Err(error)) => return Err(error.into()),
             (Phase::Opening(timeout), Ok(head)) => {
                 self.head = head;
                 self.position = self.position.or(Some(head));
-                self.check_in_phase(Phase::Checking(timeout));
+                self.enter_phase_and_check(Phase::ProbingStart(timeout));
             }
-            (Phase::Checking(_), Ok(_)) => {
+            (Phase::ProbingStart(_), Ok(_)) => {
                 self.phase = Phase::Following;
-                self.next_changes = AT_ONCE;
+                self.scheduled_changes_request = AT_ONCE;
                 return Ok(News::Begun);
             }
             (Phase::ReadingHead, Ok(head)) => {
-                self.check_in_phase(Phase::ReachingHead);
+                self.enter_phase_and_check(Phase::ReachingHead);
                 self.head = self.head.max(head);
             }
             // The replica has applied the head, and the request for changes still waits there, so nothing was missed.
@@ -359,7 +371,7 @@ impl ShardWatch {
             }
             // The check has failed, or the replica is still behind, so try again. Only the request for changes decides
             // whether the watch ends.
-            _ => self.next_check = Some(RETRY_PAUSE),
+            _ => self.scheduled_check = Some(RETRY_PAUSE),
         }
         Ok(News::Nothing)
     }

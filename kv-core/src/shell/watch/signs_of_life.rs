@@ -22,7 +22,7 @@ const HURRIED_DELAY: Micros = Micros::from_millis(1_000);
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SignsOfLife {
     /// When the next round begins, once no other is under way.
-    due: Mono,
+    next_round_at: Mono,
     /// When the current round began, if one is under way.
     round_began: Option<Mono>,
     interval: Micros,
@@ -35,21 +35,20 @@ impl SignsOfLife {
 
     pub(super) fn every(now: Mono, interval: Micros) -> Self {
         let interval = interval.min(INTERVAL_MAX);
-        Self { due: now + interval, round_began: None, interval }
+        Self { next_round_at: now + interval, round_began: None, interval }
     }
 
     pub(super) fn next_deadline(&self) -> Option<Mono> {
-        if self.is_in_round() { None } else { Some(self.due) }
+        if self.is_in_round() { None } else { Some(self.next_round_at) }
     }
 
-    /// Begins a round if one is due, and returns whether it was.
-    pub(super) fn begin_round(&mut self, now: Mono) -> bool {
-        let begins = self.next_deadline().is_some_and(|due| due <= now);
-        if begins {
-            self.round_began = Some(now);
-            self.due = now + self.interval;
-        }
-        begins
+    pub(super) fn is_round_due(&self, now: Mono) -> bool {
+        self.next_deadline().is_some_and(|at| at <= now)
+    }
+
+    pub(super) fn begin_round(&mut self, now: Mono) {
+        self.round_began = Some(now);
+        self.next_round_at = now + self.interval;
     }
 
     pub(super) fn is_in_round(&self) -> bool {
@@ -63,7 +62,7 @@ impl SignsOfLife {
         if !is_recent {
             // The node may be overloaded, so the next round must not follow at once. But the client has already waited
             // a whole interval for a sign, so the pause is only half of one.
-            self.due = env.now + Micros(self.interval.0 / 2);
+            self.next_round_at = env.now + Micros(self.interval.0 / 2);
         }
         is_recent
     }
@@ -71,6 +70,6 @@ impl SignsOfLife {
     /// Lets the next round begin soon. A watch calls this after changes, because its client needs the new position,
     /// which comes with the next sign.
     pub(super) fn hurry(&mut self, now: Mono) {
-        self.due = self.due.min(now + HURRIED_DELAY);
+        self.next_round_at = self.next_round_at.min(now + HURRIED_DELAY);
     }
 }

@@ -18,7 +18,9 @@
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use super::{Answer, End, Env, News, RETRY_PAUSE, ShardWatch, Slot, Step, Subject, Watcher};
+use super::{
+    Answer, End, Env, NO_DELAY, News, RETRY_PAUSE, ShardWatch, Slot, Step, Subject, Watcher,
+};
 use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, Denied, RequestError};
 use crate::model::id::{Revision, ShardId};
@@ -85,7 +87,7 @@ pub enum Refusal {
 pub struct WatchStream {
     watches: BTreeMap<u64, Watch>,
     /// The watch that is being created, if any.
-    pending: Option<PendingWatch>,
+    being_created: Option<NewWatch>,
     /// The search for an id that the stream chooses begins here.
     next_id: u64,
     /// The latest revision of any change that a watch has found.
@@ -93,7 +95,7 @@ pub struct WatchStream {
     /// How many of the client's requests for progress are still unanswered.
     progress_requests: u32,
     /// The watches that must confirm their position before the oldest request for progress is answered.
-    awaited: BTreeSet<u64>,
+    unconfirmed: BTreeSet<u64>,
     /// The watch that is in the middle of a revision with several parts, if any.
     unfinished: Option<u64>,
     /// The node's answers that have arrived while a revision is unfinished. They are handled after its last part.
@@ -109,7 +111,7 @@ struct Watch {
     creation: Creation,
     last_report: LastReport,
     /// The size of the previews of the next revision so far.
-    measured: u64,
+    previewed_bytes: u64,
 }
 
 /// When a watch last reported anything to the client.
@@ -124,7 +126,7 @@ enum LastReport {
 
 /// A watch that is being created.
 #[derive(Clone, Debug)]
-struct PendingWatch {
+struct NewWatch {
     /// An id that no watch has. The requests to the node carry this id, because the id that the client wants may belong
     /// to an existing watch. If the client has chosen no id, the new watch keeps this one.
     unused_id: u64,
@@ -133,14 +135,14 @@ struct PendingWatch {
 
 impl Watch {
     /// The position of the watch, unless that is ahead of the shard.
-    fn reached(&self) -> Option<Revision> {
+    fn reached_revision(&self) -> Option<Revision> {
         if self.shard.is_ahead_of_shard() { None } else { Some(self.shard.position()) }
     }
 
-    /// Adds the size of the wanted changes in a preview to `measured`.
+    /// Adds the size of the wanted changes in a preview to `previewed_bytes`.
     fn measure(&mut self, changes: Vec<KeyChange>) {
         if let Some(size_of) = self.creation.measure {
-            self.measured +=
+            self.previewed_bytes +=
                 changes.into_iter().filter(self.creation.wants).map(size_of).sum::<u64>();
         }
     }
@@ -165,7 +167,7 @@ impl WatchStream {
     /// creates a watch, reports a revision in parts, or has other steps left.
     #[must_use]
     pub fn is_ready(&self) -> bool {
-        self.pending.is_none() && self.unfinished.is_none() && self.steps.is_empty()
+        self.being_created.is_none() && self.unfinished.is_none() && self.steps.is_empty()
     }
 
     /// Begins to create a watch.
@@ -179,11 +181,12 @@ impl WatchStream {
         let timeout = Some(settings.watch_grace_period());
         let mut shard = ShardWatch::open(subject, creation.after, timeout);
 
+        // A stream never has so many watches that the ids run out, so the fallback is not reached.
         let unused_id =
             (self.next_id..u64::MAX).find(|id| !self.watches.contains_key(id)).unwrap_or(0);
         shard.steps(unused_id, &mut self.steps);
-        let watch = Watch { shard, creation, last_report: LastReport::Never, measured: 0 };
-        self.pending = Some(PendingWatch { unused_id, watch });
+        let watch = Watch { shard, creation, last_report: LastReport::Never, previewed_bytes: 0 };
+        self.being_created = Some(NewWatch { unused_id, watch });
     }
 
     /// Ends a watch. Returns its position, if it has existed.
@@ -192,7 +195,7 @@ impl WatchStream {
         // A `Slot` names an open request to the node. A watch may have two: one for changes, and one that checks
         // whether any are missing.
         self.steps.extend([Slot::Changes(id), Slot::Check(id)].map(Step::Cancel));
-        self.awaited.remove(&id);
+        self.unconfirmed.remove(&id);
         // A request for progress may have waited only for this watch.
         self.report_progress();
         Some(watch.shard.position())
@@ -213,10 +216,10 @@ impl WatchStream {
         for (&id, Watch { shard, .. }) in &mut self.watches {
             // A request that waits for changes does not advance the position, so replace it with one that returns at
             // once.
-            shard.ask_again(Micros(0));
+            shard.ask_again(NO_DELAY);
             shard.confirm();
             shard.steps(id, &mut self.steps);
-            self.awaited.insert(id);
+            self.unconfirmed.insert(id);
         }
     }
 
@@ -228,9 +231,9 @@ impl WatchStream {
     /// For example, one watch has reported a change at revision 9, and another has only reached 7. The answer 9 would
     /// make the second watch skip changes, and the answer 7 would make the first one repeat its change.
     fn report_progress(&mut self) {
-        while self.progress_requests > 0 && self.awaited.is_empty() {
+        while self.progress_requests > 0 && self.unconfirmed.is_empty() {
             // `None` sorts first, so one watch that is ahead of the shard makes the minimum `None`.
-            let least_reached = self.watches.values().map(Watch::reached).min().flatten();
+            let least_reached = self.watches.values().map(Watch::reached_revision).min().flatten();
             if let Some(upto) = least_reached
                 && self.latest_change <= upto
             {
@@ -249,16 +252,16 @@ impl WatchStream {
     fn on_creation_news(
         &mut self,
         now: Mono,
-        pending: PendingWatch,
+        new_watch: NewWatch,
         news: Result<News, End>,
     ) -> Result<(), End> {
-        let PendingWatch { unused_id, mut watch } = pending;
+        let NewWatch { unused_id, mut watch } = new_watch;
         let id = watch.creation.id.unwrap_or(unused_id);
 
         let refusal = match news {
             Ok(News::Nothing) => {
                 watch.shard.steps(unused_id, &mut self.steps);
-                self.pending = Some(PendingWatch { unused_id, watch });
+                self.being_created = Some(NewWatch { unused_id, watch });
                 return Ok(());
             }
             Err(End::Failed(RequestError::Denied(cause))) => Refusal::Denied(cause),
@@ -291,8 +294,8 @@ impl WatchStream {
             Ok(News::Nothing | News::Begun) => {}
             Ok(News::Preview { changes, is_last }) => {
                 watch.measure(changes);
-                if is_last && watch.measured > 0 {
-                    let bytes = core::mem::take(&mut watch.measured);
+                if is_last && watch.previewed_bytes > 0 {
+                    let bytes = core::mem::take(&mut watch.previewed_bytes);
                     self.steps.push_back(Step::Report(StreamEvent::Measured { id, bytes }));
                     self.unfinished = Some(id);
                 }
@@ -358,8 +361,11 @@ impl WatchStream {
         }
         shard.steps(id, &mut self.steps);
 
-        if shard.is_confirmed() && self.awaited.remove(&id) {
-            self.report_progress();
+        if shard.is_confirmed() {
+            let was_awaited = self.unconfirmed.remove(&id);
+            if was_awaited {
+                self.report_progress();
+            }
         }
     }
 
@@ -387,9 +393,11 @@ impl Watcher for WatchStream {
         }
 
         let id = slot.number();
-        if let Some(mut pending) = self.pending.take_if(|pending| pending.unused_id == id) {
-            let news = pending.watch.shard.on_answer(env.now, env.settings, slot, answer);
-            return self.on_creation_news(env.now, pending, news);
+        if let Some(mut new_watch) =
+            self.being_created.take_if(|new_watch| new_watch.unused_id == id)
+        {
+            let news = new_watch.watch.shard.on_answer(env.now, env.settings, slot, answer);
+            return self.on_creation_news(env.now, new_watch, news);
         }
 
         let watch = self.watches.get_mut(&id).ok_or(End::UnexpectedReply)?;
@@ -400,8 +408,9 @@ impl Watcher for WatchStream {
         for (slot, answer) in core::mem::take(&mut self.postponed) {
             // An earlier answer may have ended the watch that this one is for.
             let id = slot.number();
-            let is_pending = self.pending.as_ref().is_some_and(|pending| pending.unused_id == id);
-            if is_pending || self.watches.contains_key(&id) {
+            let is_being_created =
+                self.being_created.as_ref().is_some_and(|new_watch| new_watch.unused_id == id);
+            if is_being_created || self.watches.contains_key(&id) {
                 self.on_answer(env, slot, answer)?;
             }
         }

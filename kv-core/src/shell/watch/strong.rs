@@ -21,7 +21,7 @@ use crate::model::request::strong::KeyChange;
 use crate::model::time::Micros;
 
 /// How long a shard waits for a change before it is asked again.
-const WAIT: Micros = Micros::from_millis(10_000);
+const WAIT_MIN: Micros = Micros::from_millis(10_000);
 
 /// With many shards, the wait is this long for each shard instead. So an idle watch makes at most four requests per
 /// second.
@@ -45,9 +45,9 @@ pub struct Changes {
 pub struct StrongWatch {
     shards: Vec<ShardWatch>,
     /// The shards that have not begun, or have not finished the current round.
-    awaited: BTreeSet<u64>,
+    unconfirmed_shards: BTreeSet<u64>,
     /// The schedule of the rounds. `None` until all shards have begun.
-    signs: Option<SignsOfLife>,
+    signs_of_life: Option<SignsOfLife>,
     /// What `poll` hands out next: requests to send to shards, and events to report to the client.
     steps: VecDeque<Step<Event<Changes>>>,
 }
@@ -74,18 +74,18 @@ impl StrongWatch {
         let open = |shard: u32| {
             // The first waits differ in length, so that later the shards are not all asked at once. With four shards,
             // they are 2.5, 5, 7.5 and 10 seconds.
-            let first_wait = Micros(wait_for(count).0 / count * (u64::from(shard) + 1));
+            let first_wait = Micros(wait_per_request(count).0 / count * (u64::from(shard) + 1));
             let after = after.and_then(|after| after.get(shard as usize)).copied();
             ShardWatch::open(Subject::new(ShardId(shard), keys.clone(), first_wait), after, timeout)
         };
 
         let mut watch = Self {
             shards: (0..shards).map(open).collect(),
-            awaited: (0..count).collect(),
-            signs: None,
+            unconfirmed_shards: (0..count).collect(),
+            signs_of_life: None,
             steps: VecDeque::new(),
         };
-        watch.ask_all();
+        watch.queue_scheduled_requests();
         Ok(watch)
     }
 
@@ -105,20 +105,20 @@ impl StrongWatch {
     fn on_all_confirmed(&mut self, env: &Env<'_>, interval: Micros) {
         // A round that took too long says nothing about the present, so it gives no sign of life. Without a schedule,
         // the shards have only just begun, which is always reported.
-        let may_report = if let Some(signs) = &mut self.signs {
-            signs.end_round(env)
+        let may_report = if let Some(signs_of_life) = &mut self.signs_of_life {
+            signs_of_life.end_round(env)
         } else {
-            self.signs = Some(SignsOfLife::every(env.now, interval));
+            self.signs_of_life = Some(SignsOfLife::every(env.now, interval));
             true
         };
         if may_report {
             self.steps.push_back(Step::Report(Event::Progress));
         }
-        self.ask_all();
+        self.queue_scheduled_requests();
     }
 
     /// Queues the requests that the shards have scheduled.
-    fn ask_all(&mut self) {
+    fn queue_scheduled_requests(&mut self) {
         for (number, shard) in (0..).zip(&mut self.shards) {
             shard.steps(number, &mut self.steps);
         }
@@ -129,22 +129,23 @@ impl Watcher for StrongWatch {
     type Event = Event<Changes>;
 
     fn poll(&mut self, env: &Env<'_>) -> Result<Step<Self::Event>, End> {
-        if let Some(signs) = &mut self.signs
-            && signs.begin_round(env.now)
+        if let Some(signs_of_life) = &mut self.signs_of_life
+            && signs_of_life.is_round_due(env.now)
         {
-            self.awaited = (0..self.shards.len() as u64).collect();
+            signs_of_life.begin_round(env.now);
+            self.unconfirmed_shards = (0..self.shards.len() as u64).collect();
             self.shards.iter_mut().for_each(ShardWatch::confirm);
-            self.ask_all();
+            self.queue_scheduled_requests();
         }
 
-        let deadline = self.signs.as_ref().and_then(SignsOfLife::next_deadline);
+        let deadline = self.signs_of_life.as_ref().and_then(SignsOfLife::next_deadline);
         Ok(self.steps.pop_front().unwrap_or(Step::Wait(deadline)))
     }
 
     fn on_answer(&mut self, env: &Env<'_>, slot: Slot, answer: Answer) -> Result<(), End> {
         let number = slot.number();
         let shard = ShardId(number as u32);
-        let wait = wait_for(self.shards.len() as u64);
+        let wait = wait_per_request(self.shards.len() as u64);
         let watch = self.shards.get_mut(number as usize).ok_or(End::UnexpectedReply)?;
 
         match watch.on_answer(env.now, env.settings, slot, answer)? {
@@ -160,8 +161,8 @@ impl Watcher for StrongWatch {
                 self.steps.push_back(Step::Report(Event::Changed(part)));
                 watch.steps(number, &mut self.steps);
             }
-            News::Changes(all) => {
-                for changes in all.chunk_by(|one, next| one.revision == next.revision) {
+            News::Changes(all_changes) => {
+                for changes in all_changes.chunk_by(|one, next| one.revision == next.revision) {
                     let revision = changes[0].revision;
                     let event = Changes { shard, revision, changes: changes.to_vec(), more: false };
                     self.steps.push_back(Step::Report(Event::Changed(event)));
@@ -173,8 +174,8 @@ impl Watcher for StrongWatch {
         }
 
         if watch.is_confirmed() {
-            let was_awaited = self.awaited.remove(&number);
-            if was_awaited && self.awaited.is_empty() {
+            let was_awaited = self.unconfirmed_shards.remove(&number);
+            if was_awaited && self.unconfirmed_shards.is_empty() {
                 self.on_all_confirmed(env, wait);
             }
         }
@@ -183,6 +184,6 @@ impl Watcher for StrongWatch {
 }
 
 /// How long each of this many shards waits for a change.
-fn wait_for(shards: u64) -> Micros {
-    WAIT.max(Micros(WAIT_PER_SHARD.0 * shards))
+fn wait_per_request(shards: u64) -> Micros {
+    WAIT_MIN.max(Micros(WAIT_PER_SHARD.0 * shards))
 }
