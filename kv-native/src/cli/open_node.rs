@@ -1,9 +1,14 @@
 //! Opens a node on its data folder for `kv node`, after loading a backup if `--restore` names one.
 //!
-//! A node without a cluster either *founds* a new one or joins an existing one. Founding by mistake would put an empty
-//! cluster beside the real one, so this module forbids it in three cases: another node restores the backup, the options
-//! say to only join, or the folder was *outdated*, which means that it lacked something that the node had acknowledged.
-//! Such a folder is *renewed* first: it keeps its data, but gets a new identity.
+//! Two things can change the folder first:
+//!
+//! - A *renewal*. A folder is *outdated* if it lacks something that the node has acknowledged. A node that finds this
+//!   out *announces* a renewal by a mark in the folder, and restarts. The next start keeps the data, but gives it a new
+//!   identity, under which the node rejoins its cluster.
+//! - A *restore*. One node, the *restorer*, loads the backup and founds a new cluster. The other nodes join it.
+//!
+//! To *found* a cluster is to create one. Founding by mistake would put an empty cluster beside the real one, so this
+//! module also decides whether the node may do that.
 
 use std::path::{Path, PathBuf};
 
@@ -63,9 +68,48 @@ impl Opening {
         if self.restore.is_some() && *first != self.boot.name { Some(first.clone()) } else { None }
     }
 
-    /// Prepares the folder, decides whether the node may found a cluster, and opens it.
+    /// Prepares the folder, decides whether the node may found a cluster, and opens the node.
     pub(super) fn open(mut self, clock: &SystemClock) -> Result<(Node, FileDisk), Exit> {
-        let mut disk = FileDisk::open(&self.data).map_err(|error| match error {
+        let mut disk = self.open_folder()?;
+        outdated_restart::renew_if_announced(&self.data, &mut disk)?;
+
+        let other_restorer = self.restorer();
+        let pending_restore = self.take_pending_restore(&disk);
+        if other_restorer.is_none()
+            && let Some(restore) = &pending_restore
+        {
+            restore.load(&self.boot, &self.peers, clock.now().wall, &mut disk)?;
+        }
+
+        // Each renewal, in this start or an earlier one, leaves a copy of the outdated files.
+        let copy_from_renewal = OutdatedFiles::latest(&self.data);
+        if copy_from_renewal.is_some() {
+            // The node's cluster exists. Several renewed nodes must not found a second, empty one.
+            self.boot.founding = Founding::Rejoin;
+        } else if self.only_joins || other_restorer.is_some() {
+            // While a restorer loads the backup, the other listed nodes must not found an empty cluster.
+            self.boot.founding = Founding::Join;
+        }
+
+        let mut node = self.open_node(clock, &mut disk)?;
+        // Other members may know that this folder is outdated, so the node gives them time to connect and say so.
+        node.expect_links_within(clock.now(), LINKED_WITHIN);
+
+        if let Some(copy) = copy_from_renewal
+            && !is_member(&node)
+        {
+            outdated_restart::explain(&copy);
+        }
+        if let Some(restorer) = other_restorer
+            && let Some(restore) = pending_restore
+        {
+            prepare_to_join_restorer(&node, &restorer, &restore)?;
+        }
+        Ok((node, disk))
+    }
+
+    fn open_folder(&self) -> Result<FileDisk, Exit> {
+        let disk = FileDisk::open(&self.data).map_err(|error| match error {
             // The message ends in "choose another folder", and this adds how.
             FolderError::InUse(_) => Exit::failed(format!("{error} with --data DIR")),
             _ => Exit::failed(error.to_string()),
@@ -73,56 +117,23 @@ impl Opening {
 
         // A renewal and a restore change the folder before the node is opened. So check first that this program's
         // release may use the folder.
-        if OutdatedFiles::is_announced(&self.data) || self.restore.is_some() {
+        let needs_renewal = OutdatedFiles::is_announced(&self.data);
+        if needs_renewal || self.restore.is_some() {
             check_release(&self.boot, &disk).map_err(|error| self.unusable(&error))?;
         }
-        outdated_restart::renew_if_announced(&self.data, &mut disk)?;
+        Ok(disk)
+    }
 
-        let restorer = self.restorer();
-        // A note in the folder says which backup was restored, so that `--restore` may stay for later starts. A start
-        // without the option removes the note.
-        if self.restore.is_none() {
+    /// The restore that `--restore` asks for, unless an earlier start has done it.
+    ///
+    /// The folder remembers which backup was restored, so that the option may stay for later starts. A start without
+    /// the option makes the folder forget that.
+    fn take_pending_restore(&mut self, disk: &FileDisk) -> Option<Restore> {
+        let Some(restore) = self.restore.take() else {
             Restore::forget(&self.data);
-        }
-        let restore = self.restore.take().filter(|restore| !restore.was_done(&disk));
-        if restorer.is_some() {
-            // While the restorer loads the backup, this node and the other listed ones must not found an empty cluster.
-            self.boot.founding = Founding::Join;
-        } else if let Some(restore) = &restore {
-            restore.load(&self.boot, &self.peers, clock.now().wall, &mut disk)?;
-        }
-
-        if self.only_joins {
-            self.boot.founding = Founding::Join;
-        }
-        let outdated = OutdatedFiles::latest(&self.data);
-        if outdated.is_some() {
-            // The folder was renewed, so its cluster exists. Several renewed nodes must not found a second, empty one.
-            self.boot.founding = Founding::Rejoin;
-        }
-
-        let mut node = self.open_node(clock, &mut disk)?;
-        // Other members may know that this folder is outdated, so the node gives them time to connect and say so.
-        node.expect_links_within(clock.now(), LINKED_WITHIN);
-
-        if let Some(files) = outdated
-            && node.layout().is_none()
-        {
-            outdated_restart::explain(&files);
-        }
-        if let Some(restorer) = restorer
-            && let Some(restore) = restore
-        {
-            // A layout means that the folder still belongs to the old cluster, which this node would keep alive.
-            if node.layout().is_some() {
-                return Err(restore.not_empty());
-            }
-            restore.remember()?;
-            info!(
-                "waiting for {restorer} to restore the backup. If that node is gone, take it out of the --cluster list of all others"
-            );
-        }
-        Ok((node, disk))
+            return None;
+        };
+        if restore.was_done(disk) { None } else { Some(restore) }
     }
 
     /// Opens the node, under the name in its folder unless the user has chosen one. If the folder turns out to be
@@ -136,9 +147,9 @@ impl Opening {
         };
         opened.map_err(|error| match error {
             OpenError::Outdated(reason) => {
-                // `Node::open` has refused the folder, so the node has not run on it.
-                let has_diverged = false;
-                outdated_restart::restart_to_renew(&self.data, &reason, has_diverged)
+                // `Node::open` has refused the folder.
+                let has_run_on_outdated_folder = false;
+                outdated_restart::restart_to_renew(&self.data, &reason, has_run_on_outdated_folder)
             }
             _ => self.unusable(&error),
         })
@@ -148,4 +159,23 @@ impl Opening {
         // The error names a segment by its number, which is also the name of its file.
         Exit::failed(format!("the data folder {} cannot be used: {error}", self.data.display()))
     }
+}
+
+/// Whether the node's folder belongs to a cluster. Only then does the node have a layout, the description of a cluster.
+fn is_member(node: &Node) -> bool {
+    node.layout().is_some()
+}
+
+/// Does this node's part of a restore that another node carries out.
+fn prepare_to_join_restorer(node: &Node, restorer: &str, restore: &Restore) -> Result<(), Exit> {
+    // A member of the old cluster would keep that cluster alive.
+    if is_member(node) {
+        return Err(restore.not_empty());
+    }
+
+    restore.remember()?;
+    info!(
+        "waiting for {restorer} to restore the backup. If that node is gone, take it out of the --cluster list of all others"
+    );
+    Ok(())
 }

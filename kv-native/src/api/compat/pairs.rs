@@ -306,7 +306,7 @@ impl Rows {
 
             // The store limits the size of the values, but a key that is asked for many times repeats its value.
             if self.text.len() > ANSWER_BYTES_MAX {
-                return Err(too_much());
+                return Err(answer_too_large());
             }
 
             if text_reserved < self.text.len() as u64 {
@@ -320,7 +320,7 @@ impl Rows {
 }
 
 /// The failure for keys whose values would take too much memory.
-pub(crate) fn too_much() -> Failure {
+pub(crate) fn answer_too_large() -> Failure {
     let message = format!(
         "the values of these keys take more than {} MiB; ask for fewer keys at a time",
         ANSWER_BYTES_MAX >> 20

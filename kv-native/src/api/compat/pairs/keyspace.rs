@@ -17,7 +17,7 @@ use kv_core::model::request::eventual::ScanRequest;
 
 use super::{
     ANSWER_BYTES_MAX, Element, Found, KeyOwners, Outcome, Page, Pair, PairStore, Position, Row,
-    Wanted, read_failure, too_much,
+    Wanted, answer_too_large, read_failure,
 };
 use crate::api::http::App;
 use crate::api::http::error::{ErrorBody, Failure};
@@ -63,7 +63,7 @@ async fn set(app: App, body: Body) -> Result<Response, Failure> {
     ),
 )]
 async fn fetch(app: App, body: Body) -> Result<Response, Failure> {
-    super::read(&Keyspace::of(app), Wanted::Values, body).await
+    answer_read(app, Wanted::Values, body).await
 }
 
 /// Reports which of many keys exist.
@@ -78,8 +78,12 @@ async fn fetch(app: App, body: Body) -> Result<Response, Failure> {
     ),
 )]
 async fn query(app: App, body: Body) -> Result<Response, Failure> {
-    let keyspace = Keyspace { wanted: Wanted::Presence, ..Keyspace::of(app) };
-    super::read(&keyspace, Wanted::Presence, body).await
+    answer_read(app, Wanted::Presence, body).await
+}
+
+async fn answer_read(app: App, wanted: Wanted, body: Body) -> Result<Response, Failure> {
+    let keyspace = Keyspace { drops_values: wanted == Wanted::Presence, ..Keyspace::of(app) };
+    super::read(&keyspace, wanted, body).await
 }
 
 /// Lists all pairs in the `eventual` keyspace.
@@ -114,50 +118,64 @@ async fn locate(app: App, uri: Uri) -> Result<Json<KeyOwners>, Failure> {
 /// The keyspace, for one request of a client.
 struct Keyspace {
     service: Service,
-    /// Makes the call for each key. It takes the size of the batch, so that short lists need not wait for long ones.
+    /// Makes the call for each key. Each call names `key_count`, the number of keys that are handled together with it,
+    /// so that requests with few keys need not wait for those with many.
     bulk: Bulk,
-    /// With [`Wanted::Presence`], each value is replaced by an empty one, because the answer does not show it.
-    wanted: Wanted,
+    /// Whether reads replace each value by an empty one, because the answer says only which keys exist.
+    drops_values: bool,
 }
 
 impl Keyspace {
     fn of(app: App) -> Self {
-        Self { bulk: app.service.eventual().bulk(), service: app.service, wanted: Wanted::Values }
+        Self { bulk: app.service.eventual().bulk(), service: app.service, drops_values: false }
     }
 
-    /// Stores one of `batch_size` pairs that are written together. Returns its key if that fails.
-    async fn write(&self, pair: Pair, batch_size: usize) -> Option<(Element, Failure)> {
-        let written = self.bulk.put(pair.key.to_key(), pair.value.to_value(), batch_size).await;
+    /// Stores one of `key_count` pairs. Returns its key if that fails.
+    async fn write(&self, pair: Pair, key_count: usize) -> Option<(Element, Failure)> {
+        let written = self.bulk.put(pair.key.to_key(), pair.value.to_value(), key_count).await;
         written.err().map(|error| (pair.key, error.into()))
     }
 
-    /// Reads one of `batch_size` keys that are read together. Returns nothing if the key is absent. All these reads add
-    /// the sizes of their values to `bytes_read`, and fail once that sum is too large for an answer.
+    /// Reads one of `key_count` keys, which all count their values in `total`. Returns nothing if the key is absent.
     async fn read(
         &self,
         key: Element,
-        batch_size: usize,
-        bytes_read: &AtomicUsize,
+        key_count: usize,
+        total: &ValueTotal,
     ) -> Option<(Element, Result<Element, Failure>)> {
-        let value = match self.bulk.get(key.to_key(), batch_size).await {
+        let value = match self.bulk.get(key.to_key(), key_count).await {
             Ok(Read { values, .. }) => {
                 // This API has no siblings, so it shows only the newest value, which comes first.
-                let value = &values.first()?.value;
-                let value = if self.wanted == Wanted::Values { &value[..] } else { &[] };
-                let bytes_before = bytes_read.fetch_add(value.len(), Ordering::Relaxed);
-                if bytes_before > ANSWER_BYTES_MAX {
-                    Err(too_much())
-                } else {
-                    Ok(Element::of_value(value))
-                }
+                let newest = &values.first()?.value;
+                let shown = if self.drops_values { &[] } else { &newest[..] };
+                total.add(shown.len()).map(|()| Element::of_value(shown))
             }
-            Err(Error::Request(RequestError::Unavailable(Unavailable::ReplyTooLarge {
-                ..
-            }))) => Err(read_failure(&Shortage::TooLarge.into())),
+            Err(error) if lacks_memory_for_reply(&error) => {
+                Err(read_failure(&Shortage::TooLarge.into()))
+            }
             Err(error) => Err(error.into()),
         };
         Some((key, value))
     }
+}
+
+/// The bytes of all values that some concurrent reads have found. The limit on this sum is fixed, and applies even if
+/// the node has memory to spare.
+#[derive(Default)]
+struct ValueTotal(AtomicUsize);
+
+impl ValueTotal {
+    /// Counts a value. Fails if the earlier values alone are too large for an answer. The exact size of the answer is
+    /// checked later, when the parent module builds it.
+    fn add(&self, bytes: usize) -> Result<(), Failure> {
+        let earlier_bytes = self.0.fetch_add(bytes, Ordering::Relaxed);
+        if earlier_bytes > ANSWER_BYTES_MAX { Err(answer_too_large()) } else { Ok(()) }
+    }
+}
+
+/// Whether a read has failed because its reply does not fit into the memory that the request can get.
+fn lacks_memory_for_reply(error: &Error) -> bool {
+    matches!(error, Error::Request(RequestError::Unavailable(Unavailable::ReplyTooLarge { .. })))
 }
 
 impl PairStore for Keyspace {
@@ -166,24 +184,24 @@ impl PairStore for Keyspace {
     }
 
     async fn put(&self, pairs: Vec<Pair>) -> BTreeMap<Element, Failure> {
-        let batch_size = pairs.len();
-        let writes = pairs.into_iter().map(|pair| self.write(pair, batch_size));
+        let key_count = pairs.len();
+        let writes = pairs.into_iter().map(|pair| self.write(pair, key_count));
         join_all(writes).await.into_iter().flatten().collect()
     }
 
     async fn get(&self, keys: Vec<Element>) -> Found {
-        let batch_size = keys.len();
-        let bytes_read = AtomicUsize::new(0);
-        let reads = join_all(keys.into_iter().map(|key| self.read(key, batch_size, &bytes_read)));
+        let key_count = keys.len();
+        let total = ValueTotal::default();
+        let reads = join_all(keys.into_iter().map(|key| self.read(key, key_count, &total)));
 
         // Concurrent reads could wait forever for memory that the other reads of this request hold. Within `in_group`,
         // a reply that does not fit fails at once instead, with `ReplyTooLarge`.
         let found =
-            if batch_size > 1 { self.reservation().in_group(reads).await } else { reads.await };
+            if key_count > 1 { self.reservation().in_group(reads).await } else { reads.await };
         found.into_iter().flatten().collect()
     }
 
-    /// One scan covers the whole keyspace, so the listing has a single part.
+    /// Where each separately scanned part of the listing begins. One scan covers the whole keyspace, so there is one.
     async fn parts(&self) -> Vec<Result<Position, Failure>> {
         vec![Ok(Position::default())]
     }
@@ -197,12 +215,12 @@ impl PairStore for Keyspace {
         };
         let page = self.service.eventual().scan(request).await?;
 
-        // A key from another API may be neither text nor a binary key. No element names such a key, so it is left out.
+        // Other APIs can store keys of arbitrary bytes. A key that no element can express is left out.
         let pairs = page.records.iter().filter_map(|record| {
             let key = Element::of_key(&record.key)?;
             Some(Pair { key, value: Element::of_value(&record.values.first()?.value) })
         });
-        let next = page.next.map(|key| Position { part: 0, after: Some(key) });
+        let next = page.next.map(|key| Position { after: Some(key), ..Position::default() });
         Ok(Page { pairs: pairs.collect(), next })
     }
 }
