@@ -64,18 +64,18 @@ pub(crate) const OF_EXCHANGES: &[Check] = &[
 /// What a check can see of a run.
 #[derive(Clone, Copy)]
 pub(crate) struct Evidence<'a> {
-    pub(crate) world: &'a Testbed,
+    pub(crate) testbed: &'a Testbed,
     pub(crate) history: &'a History,
     /// From this time on, the cluster is healthy and all copies are equal. The time may be in the future.
     pub(crate) healthy_since: Mono,
     /// The number of the first operation since then. All operations from there on are the *final reads*.
-    pub(crate) final_reads: u64,
+    pub(crate) first_final_read: u64,
 }
 
 impl<'a> Evidence<'a> {
     /// The evidence of a run that has had no operations since it became healthy.
-    pub(crate) fn new(world: &'a Testbed, history: &'a History, healthy_since: Mono) -> Self {
-        Self { world, history, healthy_since, final_reads: history.end() }
+    pub(crate) fn new(testbed: &'a Testbed, history: &'a History, healthy_since: Mono) -> Self {
+        Self { testbed, history, healthy_since, first_final_read: history.end() }
     }
 
     pub(crate) fn first_violation(&self, checks: &[Check]) -> Option<Violation> {
@@ -84,6 +84,6 @@ impl<'a> Evidence<'a> {
 
     /// Reports a violation that names no operations. Always `Some`, so that a check can return the result as it is.
     fn violation(&self, guarantee: Guarantee, description: String) -> Option<Violation> {
-        Some(Violation::new(guarantee, Vec::new(), self.world.now(), description))
+        Some(Violation::new(guarantee, Vec::new(), self.testbed.now(), description))
     }
 }

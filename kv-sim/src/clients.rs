@@ -249,7 +249,7 @@ impl Clients {
     /// The session and number for the next write of a client, if it uses sessions. Such a client needs a session in
     /// each shard of `strong`. Until all of them are open, its writes go without a session.
     pub(crate) fn next_in_session(&mut self, testbed: &Testbed, client: u16) -> Option<SessionSeq> {
-        self.sessions.next(client, testbed.config().shards)
+        self.sessions.next_write(client, testbed.config().shards)
     }
 
     /// The request that opens the next session of a client, if it needs one and its node is up.
@@ -359,7 +359,7 @@ impl Clients {
             self.note_disk_loss(testbed, node);
         }
 
-        let first_node_has_joined = self.operator.observe(node, event);
+        let first_node_has_joined = self.operator.take_first_join(node, event);
         if first_node_has_joined {
             self.reminders.set(testbed, testbed.now() + Micros(1), Due::FirstSettings);
         }
@@ -408,7 +408,7 @@ impl Clients {
         match purpose {
             Purpose::Operation { number, waiter } => {
                 if let Some(ClientId::Generated(client)) = waiter {
-                    self.sessions.answered(client, &outcome);
+                    self.sessions.on_operation_answer(client, &outcome);
                 }
                 self.operations.end(testbed.now(), number, outcome);
             }
@@ -427,7 +427,9 @@ impl Clients {
                 let retry_at = testbed.now() + FIRST_SETTINGS_RETRY_DELAY;
                 self.reminders.set(testbed, retry_at, Due::FirstSettings);
             }
-            Purpose::Session { client, shard } => self.sessions.opened(client, shard, &outcome),
+            Purpose::Session { client, shard } => {
+                self.sessions.on_opening_answer(client, shard, &outcome)
+            }
             Purpose::Settings | Purpose::Removal { .. } => self.operator.answered(purpose, outcome),
         }
     }

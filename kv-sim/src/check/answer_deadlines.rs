@@ -1,10 +1,10 @@
 //! Checks that clients get their answers in time, and that their requests succeed once the cluster is healthy.
 //!
 //! [`check`] covers *operations*, which read or write one key. While faults last, an operation may fail, but must end
-//! in time. The *final reads* come after all faults have ended, when the cluster is *at rest*, and must also succeed.
+//! in time. The *final reads* come after all faults have ended, when the cluster is healthy, and must also succeed.
 //!
 //! [`check_failures`] covers *exchanges*, which are batches, transactions, scans and watches. No node may refuse one as
-//! invalid, and none may fail at rest, apart from the errors that even a healthy cluster may give.
+//! invalid, and none may fail once the cluster is healthy, apart from the errors that even a healthy cluster may give.
 
 use alloc::format;
 
@@ -25,7 +25,7 @@ use crate::testbed::action::Action;
 pub(crate) const ANSWER_LIMIT: Micros = Micros::from_millis(2_700);
 
 /// Like [`ANSWER_LIMIT`], after all faults have ended, so that clocks and disks run at their normal speed.
-const ANSWER_LIMIT_AT_REST: Micros = Micros::from_millis(2_500);
+const ANSWER_LIMIT_WHEN_HEALTHY: Micros = Micros::from_millis(2_500);
 
 /// Checks that every operation ended in time, unless its node was paused. The final reads
 /// began after all faults had ended, so they must also succeed.
@@ -34,16 +34,15 @@ pub(super) fn check(run: &Evidence<'_>) -> Option<Violation> {
 }
 
 fn check_operation(run: &Evidence<'_>, record: &OperationRecord) -> Option<Violation> {
-    // `final_reads` is the number of the first final read.
-    let is_final_read = record.number >= run.final_reads;
-    let limit = if is_final_read { ANSWER_LIMIT_AT_REST } else { ANSWER_LIMIT };
+    let is_final_read = record.number >= run.first_final_read;
+    let limit = if is_final_read { ANSWER_LIMIT_WHEN_HEALTHY } else { ANSWER_LIMIT };
     let is_late = record.outcome.as_ref().is_none_or(|(at, _)| *at - record.called > limit);
 
     // Only an operation with an answer can pass. One without any is a violation, even if its node was paused.
     if let Some((_, outcome)) = &record.outcome {
-        let is_in_time = !is_late || was_paused_during(run.world, record);
-        let has_failed_at_rest = is_final_read && outcome.is_err();
-        if is_in_time && !has_failed_at_rest {
+        let is_in_time = !is_late || was_paused_during(run.testbed, record);
+        let has_failed_when_healthy = is_final_read && outcome.is_err();
+        if is_in_time && !has_failed_when_healthy {
             return None;
         }
     }
@@ -59,7 +58,12 @@ fn check_operation(run: &Evidence<'_>, record: &OperationRecord) -> Option<Viola
             record.called.0
         ),
     };
-    Some(Violation::new(Guarantee::AnswersInTime, [record.number].into(), run.world.now(), problem))
+    Some(Violation::new(
+        Guarantee::AnswersInTime,
+        [record.number].into(),
+        run.testbed.now(),
+        problem,
+    ))
 }
 
 /// Checks that no exchange is refused as invalid, and that none fails once the cluster is healthy. Drills check their
@@ -87,10 +91,10 @@ fn check_failure(run: &Evidence<'_>, exchange: &Exchange) -> Option<Violation> {
 
     // An exchange that is still open has an error as its outcome too, but has not failed.
     let has_ended = exchange.ended != NEVER;
-    let has_failed_at_rest = has_ended && run.healthy_since < exchange.ended;
+    let has_failed_when_healthy = has_ended && run.healthy_since < exchange.ended;
     let guarantee = if matches!(error, RequestError::Invalid(_)) {
         Guarantee::ValidRequestsAreAccepted
-    } else if has_failed_at_rest && !is_excused(run, exchange, error) {
+    } else if has_failed_when_healthy && !is_excused(run, exchange, error) {
         Guarantee::AnswersInTime
     } else {
         return None;
@@ -113,8 +117,8 @@ fn is_excused(run: &Evidence<'_>, exchange: &Exchange, error: &RequestError) -> 
         RequestError::Busy => is_revocation_behind_delete(run, exchange),
         // A scan that needs all replicas may be the first to find a damaged table, and must then fail.
         RequestError::Unavailable(Unavailable::ReplicaMissing { member }) => {
-            let node = run.world.index_of(NodeId::of_name(member));
-            let mut actions = run.world.actions().iter().map(|timed| &timed.action);
+            let node = run.testbed.index_of(NodeId::of_name(member));
+            let mut actions = run.testbed.actions().iter().map(|timed| &timed.action);
             actions.any(|action| action.damages_table() && action.node() == node)
         }
         // A scan may time out while a node is still restoring the keys that it has lost to disk damage.
@@ -141,11 +145,11 @@ fn is_revocation_behind_delete(run: &Evidence<'_>, revocation: &Exchange) -> boo
 }
 
 /// Whether the node of an operation was paused while the client waited, so that it could not answer in time.
-fn was_paused_during(world: &Testbed, record: &OperationRecord) -> bool {
-    let end = record.outcome.as_ref().map_or_else(|| world.now(), |(at, _)| *at);
+fn was_paused_during(testbed: &Testbed, record: &OperationRecord) -> bool {
+    let end = record.outcome.as_ref().map_or_else(|| testbed.now(), |(at, _)| *at);
 
     let mut was_paused = false;
-    for timed in world.actions() {
+    for timed in testbed.actions() {
         if timed.action.node() != Some(record.node) || end < timed.at {
             continue;
         }

@@ -6,53 +6,40 @@
 
 use alloc::collections::BTreeMap;
 use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::model::Keyspace;
-use kv_core::model::causality::{Version, partition_of};
+use kv_core::model::causality::{CausalDot, Version, partition_of};
 use kv_core::model::error::RequestError;
+use kv_core::model::ring::layout::Layout;
+use kv_core::model::time::Stamp;
 
 use crate::check::consistency::{Guarantee, Violation};
 use crate::clients::history::History;
 use crate::testbed::Testbed;
 use crate::testbed::action::ClientOperation;
 
+/// What [`Version::rank`] returns.
+type Rank = (Stamp, CausalDot);
+
 /// Checks that exactly the replicas of each key store it, and that they agree. Also checks that no client has seen a
 /// write with a higher rank than the stored one, because such a write would be lost.
-pub(crate) fn check(world: &Testbed, history: &History) -> Option<Violation> {
-    let broken = |guarantee, why| Some(Violation::new(guarantee, Vec::new(), world.now(), why));
-    let layout = world.view(0)?.layout?;
+pub(crate) fn check(testbed: &Testbed, history: &History) -> Option<Violation> {
+    let violation =
+        |guarantee, why| Some(Violation::new(guarantee, Vec::new(), testbed.now(), why));
+    let layout = testbed.view(0)?.layout?;
     if !layout.causal.is_settled() {
-        return broken(Guarantee::Recovery, "the causal shards have not settled".into());
+        return violation(Guarantee::Recovery, "the causal shards have not settled".into());
     }
 
     // The rank of the winning write of each key; `None` if no node stores a value for it.
     let mut winners = BTreeMap::new();
     for key in history.keys(Keyspace::Causal) {
-        let replicas: Vec<_> = layout.causal.replicas(partition_of(&key)).collect();
-        let is_replica = |node: u16| replicas.contains(&world.node_id(node));
-
-        // Each replica removes a tombstone in its own time, so a tombstone counts as nothing.
-        let stored_rank = |node| {
-            let version = world.causal_version(node, &key)?;
-            if version.value.is_some() { Some(version.rank()) } else { None }
-        };
-        let winner = (0..world.nodes()).filter_map(stored_rank).max();
-
-        let is_wrong = |&node: &u16| {
-            let expected = if is_replica(node) { winner } else { None };
-            let found = stored_rank(node);
-
-            // A damaged disk may lack a key. The node finds damage that no read has met only later, in the background.
-            let is_damaged = world.disk(node).is_some_and(|disk| disk.is_damaged());
-            let is_excused = is_damaged && found.is_none();
-            found != expected && !is_excused
-        };
-        if let Some(node) = (0..world.nodes()).find(is_wrong) {
-            let what = if is_replica(node) { "lacks the last write of" } else { "still stores" };
-            let problem = format!("n{} {what} causal key {}", node + 1, key.escape_ascii());
-            return broken(Guarantee::Convergence, problem);
+        let winner = (0..testbed.nodes()).filter_map(|node| stored_rank(testbed, node, &key)).max();
+        if let Some(problem) = wrong_copy(testbed, &layout, &key, winner) {
+            return violation(Guarantee::Convergence, problem);
         }
         winners.insert(key, winner);
     }
@@ -67,7 +54,38 @@ pub(crate) fn check(world: &Testbed, history: &History) -> Option<Violation> {
         };
         if is_gone {
             let problem = format!("the write of #{} ({}) is gone", record.number, record.operation);
-            return broken(Guarantee::NoLostWrite, problem);
+            return violation(Guarantee::NoLostWrite, problem);
+        }
+    }
+    None
+}
+
+/// The rank of the value that a node stores. Each replica removes a tombstone in its own time, so a tombstone counts as
+/// nothing.
+fn stored_rank(testbed: &Testbed, node: u16, key: &[u8]) -> Option<Rank> {
+    let version = testbed.causal_version(node, key)?;
+    if version.value.is_some() { Some(version.rank()) } else { None }
+}
+
+/// Describes a replica of the key that does not store the `winner`, or another node that stores the key.
+fn wrong_copy(
+    testbed: &Testbed,
+    layout: &Layout,
+    key: &[u8],
+    winner: Option<Rank>,
+) -> Option<String> {
+    let replicas: Vec<_> = layout.causal.replicas(partition_of(key)).collect();
+    for node in 0..testbed.nodes() {
+        let is_replica = replicas.contains(&testbed.node_id(node));
+        let expected = if is_replica { winner } else { None };
+        let found = stored_rank(testbed, node, key);
+
+        // A damaged disk may lack a key. The node finds damage that no read has met only later, in the background.
+        let is_damaged = testbed.disk(node).is_some_and(|disk| disk.is_damaged());
+        let is_excused = is_damaged && found.is_none();
+        if found != expected && !is_excused {
+            let what = if is_replica { "lacks the last write of" } else { "still stores" };
+            return Some(format!("n{} {what} causal key {}", node + 1, key.escape_ascii()));
         }
     }
     None

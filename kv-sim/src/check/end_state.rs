@@ -20,12 +20,12 @@ use crate::testbed::Testbed;
 use crate::testbed::action::Action;
 
 /// Checks that every node runs, is a member, and agrees with the others.
-pub(crate) fn healthy(world: &Testbed) -> Result<(), String> {
+pub(crate) fn healthy(testbed: &Testbed) -> Result<(), String> {
     // Every node must run. Reports count nodes from 1.
-    for index in 0..world.nodes() {
+    for index in 0..testbed.nodes() {
         let name = format!("n{}", index + 1);
-        let Some(node) = world.node(index) else {
-            let reason = world.failure(index).unwrap_or("it did not start");
+        let Some(node) = testbed.node(index) else {
+            let reason = testbed.failure(index).unwrap_or("it did not start");
             return Err(format!("{name} is down: {reason}"));
         };
         if let Some(reason) = node.halted() {
@@ -35,17 +35,17 @@ pub(crate) fn healthy(world: &Testbed) -> Result<(), String> {
 
     // Every node is compared with the first one.
     let mut first: Option<NodeView> = None;
-    for index in 0..world.nodes() {
+    for index in 0..testbed.nodes() {
         let name = format!("n{}", index + 1);
-        let Some(view) = world.view(index) else { continue };
+        let Some(view) = testbed.view(index) else { continue };
         let Some(layout) = &view.layout else {
             return Err(format!("{name} is not a member of a cluster"));
         };
 
-        let has_all_members = layout.members.len() == usize::from(world.nodes());
+        let has_all_members = layout.members.len() == usize::from(testbed.nodes());
         let is_moving = layout.moving.is_some();
         if !has_all_members || is_moving {
-            let members = format!("{} of {} members", layout.members.len(), world.nodes());
+            let members = format!("{} of {} members", layout.members.len(), testbed.nodes());
             let moving = if is_moving { "partitions are" } else { "no partition is" };
             return Err(format!("the layout of {name} is not final: {members}, {moving} moving"));
         }
@@ -62,7 +62,7 @@ pub(crate) fn healthy(world: &Testbed) -> Result<(), String> {
         }
 
         if let Some(peer) = view.peers.iter().find(|peer| !peer.alive || !peer.linked) {
-            let other = world.index_of(peer.node).map_or(0, |other| other + 1);
+            let other = testbed.index_of(peer.node).map_or(0, |other| other + 1);
             return Err(format!("{name} does not hear from n{other}"));
         }
 
@@ -75,9 +75,9 @@ pub(crate) fn healthy(world: &Testbed) -> Result<(), String> {
 }
 
 /// Checks that no node has open requests, or outputs that wait for its disk.
-pub(crate) fn idle(world: &Testbed) -> Result<(), String> {
-    for index in 0..world.nodes() {
-        let Some(view) = world.view(index) else { continue };
+pub(crate) fn idle(testbed: &Testbed) -> Result<(), String> {
+    for index in 0..testbed.nodes() {
+        let Some(view) = testbed.view(index) else { continue };
         let requests = view.requests_open;
         let outputs = view.outputs_held;
         if requests > 0 || outputs > 0 {
@@ -92,21 +92,21 @@ pub(crate) fn idle(world: &Testbed) -> Result<(), String> {
 
 /// Checks that every queue of every node is within its limit.
 pub(super) fn bounded(run: &Evidence<'_>) -> Option<Violation> {
-    let problem = check_queues(run.world, |queue| queue.length <= queue.limit).err()?;
+    let problem = check_queues(run.testbed, |queue| queue.length <= queue.limit).err()?;
     run.violation(Guarantee::BoundedQueues, problem)
 }
 
 /// Checks that all queues are empty, except those that may keep entries while no client is active.
-pub(crate) fn drained(world: &Testbed) -> Result<(), String> {
-    check_queues(world, |queue| {
+pub(crate) fn drained(testbed: &Testbed) -> Result<(), String> {
+    check_queues(testbed, |queue| {
         let may_keep_entries = !queue.drains;
         queue.length == 0 || may_keep_entries
     })
 }
 
-fn check_queues(world: &Testbed, is_valid: impl Fn(&Queue) -> bool) -> Result<(), String> {
-    for index in 0..world.nodes() {
-        let Some(node) = world.node(index) else { continue };
+fn check_queues(testbed: &Testbed, is_valid: impl Fn(&Queue) -> bool) -> Result<(), String> {
+    for index in 0..testbed.nodes() {
+        let Some(node) = testbed.node(index) else { continue };
         let invalid = node.inspect().queues().into_iter().find(|queue| !is_valid(queue));
         if let Some(Queue { name, length, .. }) = invalid {
             return Err(format!("n{} has {length} {name}", index + 1));
@@ -152,8 +152,8 @@ struct ShardState {
 /// Checks that replicas of a shard that have applied the same entries have the same state.
 pub(super) fn equal_shards(run: &Evidence<'_>) -> Option<Violation> {
     let mut known: BTreeMap<(ShardId, Index), ShardState> = BTreeMap::new();
-    for node in 0..run.world.nodes() {
-        for (shard, applied, digest) in run.world.shards(node) {
+    for node in 0..run.testbed.nodes() {
+        for (shard, applied, digest) in run.testbed.shards(node) {
             let first = known.entry((shard, applied)).or_insert(ShardState { node, digest });
             if digest != first.digest {
                 let nodes = format!("n{} and n{}", first.node + 1, node + 1);
@@ -168,8 +168,8 @@ pub(super) fn equal_shards(run: &Evidence<'_>) -> Option<Violation> {
 
 /// Checks that exactly one record names each large value of `strong`, and that each named value exists.
 pub(super) fn large_values_are_named(run: &Evidence<'_>) -> Option<Violation> {
-    (0..run.world.nodes()).find_map(|node| {
-        let (shard, mismatch) = run.world.value_mismatch(node)?;
+    (0..run.testbed.nodes()).find_map(|node| {
+        let (shard, mismatch) = run.testbed.value_mismatch(node)?;
         let problem = format!("in shard {} of n{}, {mismatch}", shard.0, node + 1);
         run.violation(Guarantee::Convergence, problem)
     })
@@ -177,14 +177,14 @@ pub(super) fn large_values_are_named(run: &Evidence<'_>) -> Option<Violation> {
 
 /// Like `intact_shards`, but damage that is still unrepaired is a violation at once.
 pub(super) fn repaired(run: &Evidence<'_>) -> Option<Violation> {
-    let problem = intact_shards(run.world).err()?;
+    let problem = intact_shards(run.testbed).err()?;
     run.violation(Guarantee::Convergence, problem)
 }
 
 /// Checks that no node knows of damage in a shard.
-pub(crate) fn intact_shards(world: &Testbed) -> Result<(), String> {
-    for index in 0..world.nodes() {
-        if let Some(node) = world.node(index)
+pub(crate) fn intact_shards(testbed: &Testbed) -> Result<(), String> {
+    for index in 0..testbed.nodes() {
+        if let Some(node) = testbed.node(index)
             && let Some(shard) = node.inspect().damaged_shards().first()
         {
             return Err(format!("n{} has not repaired shard {}", index + 1, shard.0));
@@ -194,8 +194,8 @@ pub(crate) fn intact_shards(world: &Testbed) -> Result<(), String> {
 }
 
 /// Whether the tables of any node were damaged.
-pub(crate) fn is_damaged(world: &Testbed) -> bool {
-    world.actions().iter().any(|timed| timed.action.damages_table())
+pub(crate) fn is_damaged(testbed: &Testbed) -> bool {
+    testbed.actions().iter().any(|timed| timed.action.damages_table())
 }
 
 /// Checks that no node has wrongly taken its data folder for outdated.
@@ -204,17 +204,17 @@ pub(crate) fn is_damaged(world: &Testbed) -> bool {
 /// identity. That may only happen if a fault has really taken data away.
 pub(super) fn renewals_are_needed(run: &Evidence<'_>) -> Option<Violation> {
     let is_needless = |&node: &u16| {
-        let has_set_folder_aside = run.world.outdated_files(node).is_some();
-        has_set_folder_aside && !has_lost_data(run.world, node)
+        let has_set_folder_aside = run.testbed.outdated_files(node).is_some();
+        has_set_folder_aside && !has_lost_data(run.testbed, node)
     };
-    let node = (0..run.world.nodes()).find(is_needless)?;
+    let node = (0..run.testbed.nodes()).find(is_needless)?;
     let problem = format!("n{} takes its intact folder for outdated", node + 1);
     run.violation(Guarantee::Recovery, problem)
 }
 
 /// Whether a fault has rolled a node's disk back, flipped a bit on it, or spoiled one of its sectors.
-fn has_lost_data(world: &Testbed, node: u16) -> bool {
-    world.actions().iter().map(|timed| &timed.action).any(|action| {
+fn has_lost_data(testbed: &Testbed, node: u16) -> bool {
+    testbed.actions().iter().map(|timed| &timed.action).any(|action| {
         let damages = matches!(action, Action::Flip { .. } | Action::Spoil { .. });
         (action.rolls_back() || damages) && action.node() == Some(node)
     })
@@ -222,9 +222,9 @@ fn has_lost_data(world: &Testbed, node: u16) -> bool {
 
 /// Checks that all owners of each key of `eventual` store the same writes. That includes a delete which was concurrent
 /// with a value. A key that is fully deleted may have a tombstone on some owners, and nothing on others.
-pub(crate) fn equal(world: &Testbed, keys: &[Bytes]) -> Result<(), String> {
+pub(crate) fn equal(testbed: &Testbed, keys: &[Bytes]) -> Result<(), String> {
     // Without a layout, no key has owners.
-    let Some(layout) = world.view(0).and_then(|view| view.layout) else {
+    let Some(layout) = testbed.view(0).and_then(|view| view.layout) else {
         return Ok(());
     };
 
@@ -232,13 +232,14 @@ pub(crate) fn equal(world: &Testbed, keys: &[Bytes]) -> Result<(), String> {
         // An owner whose disk has lost the key to damage is left out. It may still answer from memory, and restores the
         // data otherwise.
         let owners = layout.owners(layout.ring.partition_of(key));
-        let mut intact_owners = (0..world.nodes())
-            .filter(|node| owners.contains(&world.node_id(*node)) && !world.is_lost(*node, key));
+        let mut intact_owners = (0..testbed.nodes()).filter(|node| {
+            owners.contains(&testbed.node_id(*node)) && !testbed.is_lost(*node, key)
+        });
         let Some(first) = intact_owners.next() else { continue };
 
-        let expected = compared_dots(world.object(first, key));
+        let expected = compared_dots(testbed.object(first, key));
         let differing =
-            intact_owners.find(|node| compared_dots(world.object(*node, key)) != expected);
+            intact_owners.find(|node| compared_dots(testbed.object(*node, key)) != expected);
         if let Some(other) = differing {
             let nodes = format!("n{} and n{}", first + 1, other + 1);
             return Err(format!("{nodes} store different siblings of {}", key.escape_ascii()));

@@ -19,7 +19,7 @@ use crate::testbed::action::Verb;
 use crate::testbed::clock::Clocks;
 
 /// How late a value may expire.
-const GRACE: Micros = Micros::from_millis(500);
+const LATENESS_MAX: Micros = Micros::from_millis(500);
 
 /// Finds a session that expired too early, or a value that outlived its time to live although the cluster was
 /// healthy.
@@ -56,11 +56,12 @@ fn overdue_value(run: &Evidence<'_>, read: &OperationRecord) -> Option<Violation
         return None;
     }
 
-    let ExpiringPut { put, ttl } = put_of(run.history, read, &found.value)?;
+    let ExpiringPut { put, ttl } = expiring_put_of(run.history, read, &found.value)?;
+    // A put that was never answered counts from when it was sent.
     let written = put.outcome.as_ref().map_or(put.called, |(at, _)| *at);
     // Faults may delay an expiry, so the time to live counts from the recovery if that is later than the write.
     let expected_end = written.max(run.healthy_since) + ttl;
-    if read.called <= expected_end + GRACE {
+    if read.called <= expected_end + LATENESS_MAX {
         return None;
     }
 
@@ -79,7 +80,7 @@ struct ExpiringPut<'a> {
 }
 
 /// The write of a value that was read, if it has a time to live.
-fn put_of<'a>(
+fn expiring_put_of<'a>(
     history: &'a History,
     read: &OperationRecord,
     found: &[u8],

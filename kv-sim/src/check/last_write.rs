@@ -24,7 +24,7 @@ use crate::testbed::action::Verb;
 pub(super) fn check(run: &Evidence<'_>) -> Option<Violation> {
     let last_writes = last_writes(run.history);
 
-    for read in run.history.records().filter(|record| record.number >= run.final_reads) {
+    for read in run.history.records().filter(|record| record.number >= run.first_final_read) {
         let Some((at, Ok(Reply::Eventual(EventualReply::Read { values, .. })))) = &read.outcome
         else {
             continue;
@@ -32,7 +32,7 @@ pub(super) fn check(run: &Evidence<'_>) -> Option<Violation> {
 
         // Only an acknowledged put leaves a value that must be there.
         if let Some(write) = last_writes.get(read.operation.key())
-            && matches!(write.outcome, Some((_, Ok(_))))
+            && is_acknowledged(write)
             && let Some(value) = write.operation.value()
             && values.iter().all(|found| found.value != *value)
         {
@@ -45,7 +45,7 @@ pub(super) fn check(run: &Evidence<'_>) -> Option<Violation> {
 
 /// The write of each key that began after all others had ended, for the keys that have one.
 fn last_writes(history: &History) -> BTreeMap<&Bytes, &OperationRecord> {
-    let writes = || history.records().filter(|record| is_write(record));
+    let writes = || history.records().filter(|record| is_eventual_write(record));
 
     // Take the write of each key that began last.
     let mut last_writes = BTreeMap::new();
@@ -77,7 +77,11 @@ fn has_ended_before(write: &OperationRecord, later: &OperationRecord) -> bool {
     }
 }
 
-fn is_write(record: &OperationRecord) -> bool {
+fn is_acknowledged(write: &OperationRecord) -> bool {
+    matches!(write.outcome, Some((_, Ok(_))))
+}
+
+fn is_eventual_write(record: &OperationRecord) -> bool {
     record.operation.keyspace() == Keyspace::Eventual && *record.operation.verb() != Verb::Get
 }
 

@@ -13,13 +13,13 @@ use crate::testbed::steps::{AMPLE_CACHE_BYTES, Step};
 
 /// Checks the longest step of each node.
 pub(super) fn check(run: &Evidence<'_>) -> Option<Violation> {
-    for (node, machine) in (0..).zip(run.world.machines()) {
+    for (node, machine) in (0..).zip(run.testbed.machines()) {
         if !machine.longest_step.is_too_long() {
             continue;
         }
 
         // A small cache may drop what was prefetched, and a node repairs a damaged table without prefetching.
-        if machine.storage.cache_bytes < AMPLE_CACHE_BYTES || has_damaged_table(run.world, node) {
+        if machine.storage.cache_bytes < AMPLE_CACHE_BYTES || has_damaged_table(run.testbed, node) {
             continue;
         }
 
@@ -34,8 +34,8 @@ pub(super) fn check(run: &Evidence<'_>) -> Option<Violation> {
     None
 }
 
-fn has_damaged_table(world: &Testbed, node: u16) -> bool {
-    world
+fn has_damaged_table(testbed: &Testbed, node: u16) -> bool {
+    testbed
         .actions()
         .iter()
         .any(|timed| timed.action.damages_table() && timed.action.node() == Some(node))

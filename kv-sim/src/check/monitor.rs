@@ -78,25 +78,23 @@ impl Monitor {
 
     /// Checks a message from one node to another.
     pub(crate) fn sent(&mut self, testbed: &Testbed, from: u16, to: u16, envelope: &Envelope) {
-        // If a link has failed, a node wraps its message and sends it through other members. The wrapped message claims
-        // as much as it would on a direct link. So check it too, but only at its first sender: the members that pass it
-        // on claim nothing themselves.
-        if let Message::Detour(message) = &envelope.message
-            && let DetourMessage::Pass(_, cargo) = &**message
-            && let Some(inner) = cargo.unpack()
-            && inner.from == envelope.from
+        if let Some(wrapped) = own_wrapped_message(envelope)
             && let Some(receiver) =
-                (0..testbed.nodes()).find(|node| testbed.node_id(*node) == inner.to)
+                (0..testbed.nodes()).find(|node| testbed.node_id(*node) == wrapped.to)
         {
-            self.sent(testbed, from, receiver, &inner);
+            self.sent(testbed, from, receiver, &wrapped);
         }
 
         if let Some(checker) = &mut self.durability {
             checker.sent(to, envelope, sender(testbed, from));
         }
+        self.check_understood(testbed, to, envelope);
+    }
 
-        // Check that the receiver understands the message. A release understands the messages of all cluster versions
-        // up to its `newest`. The current release understands all, so the lookup is needed only for older ones.
+    /// Checks that the receiver's release understands a message.
+    fn check_understood(&mut self, testbed: &Testbed, to: u16, envelope: &Envelope) {
+        // A release understands the messages of all cluster versions up to its `newest`. The current release
+        // understands all, so the lookup is needed only for older ones.
         let newest = testbed.machines()[usize::from(to)].release.newest;
         let runs_older_release = newest < ClusterVersion::NEWEST;
         if runs_older_release && newest < kv_core::format::version_of(&envelope.message) {
@@ -170,6 +168,16 @@ impl Monitor {
         }
         Ok(())
     }
+}
+
+/// The message inside an envelope, if the sender has wrapped a message of its own.
+///
+/// If a link has failed, a node wraps its message and sends it through other members. The wrapped message claims as
+/// much as it would on a direct link, so it is checked too. The members that pass it on claim nothing themselves.
+fn own_wrapped_message(envelope: &Envelope) -> Option<Envelope> {
+    let Message::Detour(message) = &envelope.message else { return None };
+    let DetourMessage::Pass(_, cargo) = &**message else { return None };
+    cargo.unpack().filter(|wrapped| wrapped.from == envelope.from)
 }
 
 fn sender(testbed: &Testbed, node: u16) -> Sender<'_> {

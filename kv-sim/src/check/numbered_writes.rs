@@ -44,18 +44,17 @@ struct Problem {
     what: &'static str,
 }
 
-/// What is wrong with the outcome of a write. `all` are the writes with its number.
-fn problem_of(write: &Exchange, all: &[&Exchange]) -> Option<Problem> {
+/// What is wrong with the outcome of a write. `same_number` has all writes with its number, including itself.
+fn problem_of(write: &Exchange, same_number: &[&Exchange]) -> Option<Problem> {
     let problem = |guarantee, what| Some(Problem { guarantee, what });
-    // The first write with this number that has succeeded.
-    let confirmed =
-        all.iter().filter(|other| other.outcome.is_ok()).min_by_key(|other| other.ended);
+    let first_success =
+        same_number.iter().filter(|other| other.outcome.is_ok()).min_by_key(|other| other.ended);
 
     match &write.outcome {
-        Ok(_) if confirmed.is_some_and(|first| first.request != write.request) => {
+        Ok(_) if first_success.is_some_and(|first| first.request != write.request) => {
             problem(Guarantee::NoLostWrite, "confirms a different request with a used number")
         }
-        Ok(_) if confirmed.is_some_and(|first| first.outcome != write.outcome) => {
+        Ok(_) if first_success.is_some_and(|first| first.outcome != write.outcome) => {
             problem(Guarantee::Linearizability, "gives a repeated request another answer")
         }
         Err(RequestError::Invalid(Invalid::ReusedSeq { .. })) => {
@@ -64,8 +63,8 @@ fn problem_of(write: &Exchange, all: &[&Exchange]) -> Option<Problem> {
             let may_have_taken_it = |other: &&Exchange| {
                 other.request != write.request && other.called <= write.ended && !other.has_failed()
             };
-            let is_confirmed = confirmed.is_some_and(|first| first.request == write.request);
-            if is_confirmed || !all.iter().any(may_have_taken_it) {
+            let has_succeeded = first_success.is_some_and(|first| first.request == write.request);
+            if has_succeeded || !same_number.iter().any(may_have_taken_it) {
                 return problem(Guarantee::ValidRequestsAreAccepted, "refuses a number wrongly");
             }
             None

@@ -2,7 +2,8 @@
 //!
 //! A *receipt* is the part of an answer that says which nodes were asked, which have answered, and which were repaired.
 //! Some of those may be *stand-ins*, which serve in place of an owner that is down. The *final reads* come after the
-//! cluster has recovered, and read each key more than once. `final_reads` is the number of the first of them.
+//! cluster has recovered, and read each key more than once. Operations are numbered in order, so the final
+//! reads are those from the number `first_final_read` on.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -34,8 +35,9 @@ fn check_quorum(record: &OperationRecord) -> Option<Violation> {
     };
 
     // A stand-in may simply not have the key. Only an owner can tell that a key was never written.
-    let counts = |node: &NodeId| !found_nothing || !receipt.stand_ins.contains(node);
-    let nodes: BTreeSet<NodeId> = receipt.acknowledged.iter().copied().filter(counts).collect();
+    let is_uninformed = |node: &NodeId| found_nothing && receipt.stand_ins.contains(node);
+    let nodes: BTreeSet<NodeId> =
+        receipt.acknowledged.iter().copied().filter(|node| !is_uninformed(node)).collect();
     let counted = nodes.len() as u64;
     let needed = receipt.needed;
     if counted >= needed {
@@ -49,8 +51,8 @@ fn check_quorum(record: &OperationRecord) -> Option<Violation> {
 
 /// Whether any of the final reads has asked fewer than `nodes` nodes. Such a read cannot repair the replicas that it
 /// has left out.
-pub(crate) fn has_asked_fewer(history: &History, final_reads: u64, nodes: u64) -> bool {
-    let mut reads = history.records().filter(|record| record.number >= final_reads);
+pub(crate) fn has_asked_fewer(history: &History, first_final_read: u64, nodes: u64) -> bool {
+    let mut reads = history.records().filter(|record| record.number >= first_final_read);
     reads.any(|read| match &read.outcome {
         Some((_, Ok(Reply::Eventual(EventualReply::Read { receipt, .. })))) => {
             (receipt.asked.len() as u64) < nodes
@@ -60,9 +62,9 @@ pub(crate) fn has_asked_fewer(history: &History, final_reads: u64, nodes: u64) -
 }
 
 /// Checks that only the first of the final reads of each key has anything to repair.
-pub(crate) fn check_repairs_end(history: &History, final_reads: u64) -> Option<Violation> {
+pub(crate) fn check_repairs_end(history: &History, first_final_read: u64) -> Option<Violation> {
     let mut keys_read = BTreeSet::new();
-    for record in history.records().filter(|record| record.number >= final_reads) {
+    for record in history.records().filter(|record| record.number >= first_final_read) {
         let OperationRecord { number, operation, outcome, .. } = record;
         let Some((at, Ok(Reply::Eventual(EventualReply::Read { receipt, .. })))) = outcome else {
             continue;

@@ -117,10 +117,11 @@ pub(super) fn check(run: &Evidence<'_>, keyspace: Keyspace) -> Option<Violation>
 
         // After a failure, the client asks for the same page again.
         let Some(PageKeys { keys, next }) = page(&exchange.outcome) else { continue };
-        // `insert` collects the keys, and returns false for one that an earlier page has listed.
-        let are_keys_new = keys.into_iter().all(|key| scan.found.insert(key));
+        let distinct_if_all_new = scan.found.len() + keys.len();
+        scan.found.extend(keys);
+        let repeats_key = scan.found.len() < distinct_if_all_new;
         let is_stuck = next.as_ref() == Some(&scan.next);
-        if is_stuck || !are_keys_new {
+        if is_stuck || repeats_key {
             let why = format!("a scan of {keyspace:?} does not advance from {:?}", scan.next);
             return run.violation(Guarantee::AnswersInTime, why);
         }
@@ -131,7 +132,7 @@ pub(super) fn check(run: &Evidence<'_>, keyspace: Keyspace) -> Option<Violation>
         }
 
         // This was the last page. The next request begins a new scan.
-        if let Some(violation) = scan.check(run, &writes, exchange.ended) {
+        if let Some(violation) = scan.compare_with_writes(run, &writes, exchange.ended) {
             return Some(violation);
         }
         current = None;
@@ -151,8 +152,8 @@ fn coverage_of(request: &Request, keyspace: Keyspace) -> Option<Coverage> {
 }
 
 impl Scan<'_> {
-    /// Compares the keys of a finished scan with the writes.
-    fn check(
+    /// Checks the keys of a scan whose last page has arrived at the time `ended`.
+    fn compare_with_writes(
         &self,
         run: &Evidence<'_>,
         writes: &[WrittenKeys<'_>],
@@ -160,15 +161,15 @@ impl Scan<'_> {
     ) -> Option<Violation> {
         let Self { keyspace, coverage, began, .. } = *self;
         let clocks_are_right = !actions_until(run, ended).any(falsifies_clock);
-        let is_intact = !run.history.has_lost_disk_by(ended)
+        let are_disks_intact = !run.history.has_lost_disk_by(ended)
             && !actions_until(run, ended).any(Action::damages_table);
         // From `healthy_since` on, the cluster has recovered from its faults.
-        let copies_are_equal = is_intact && run.healthy_since <= began;
+        let copies_are_equal = are_disks_intact && run.healthy_since <= began;
 
         // Whether the scan must see every acknowledged write. In `causal`, a write is acknowledged by one replica, and
         // a usual scan may ask another. Only a complete scan must see it there, and only if no disk has lost data.
-        let sees_all =
-            keyspace != Keyspace::Causal || (coverage == Coverage::Complete && is_intact);
+        let must_see_all =
+            keyspace != Keyspace::Causal || (coverage == Coverage::Complete && are_disks_intact);
 
         for WrittenKeys { keys, put, ttl, delete } in writes {
             let report = |guarantee, problem| {
@@ -185,7 +186,7 @@ impl Scan<'_> {
                 let is_undeleted = delete.is_none_or(|delete| ended < delete.called);
                 let is_unexpired =
                     ttl.is_none_or(|ttl| clocks_are_right && ended < put.called + ttl);
-                if sees_all && was_written && is_undeleted && is_unexpired {
+                if must_see_all && was_written && is_undeleted && is_unexpired {
                     return report(Guarantee::NoLostWrite, "misses");
                 }
                 continue;
@@ -194,7 +195,7 @@ impl Scan<'_> {
             if put.has_failed() {
                 return report(Guarantee::FailedWritesHaveNoEffect, "lists the failed write of");
             }
-            if sees_all && delete.is_some_and(|delete| delete.has_succeeded_by(began)) {
+            if must_see_all && delete.is_some_and(|delete| delete.has_succeeded_by(began)) {
                 return report(Guarantee::NoResurrection, "lists the deleted");
             }
             if clocks_are_right && was_written && ttl.is_some_and(|ttl| put.ended + ttl < began) {
@@ -214,7 +215,7 @@ impl Scan<'_> {
 }
 
 fn actions_until<'a>(run: &Evidence<'a>, end: Mono) -> impl Iterator<Item = &'a Action> {
-    run.world.actions().iter().filter(move |timed| timed.at <= end).map(|timed| &timed.action)
+    run.testbed.actions().iter().filter(move |timed| timed.at <= end).map(|timed| &timed.action)
 }
 
 fn falsifies_clock(action: &Action) -> bool {

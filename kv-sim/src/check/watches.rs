@@ -12,9 +12,11 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use kv_core::model::Keyspace;
+use kv_core::model::id::NodeId;
 use kv_core::model::request::eventual::watch::WatchRequest;
 use kv_core::model::request::eventual::{EventualReply, EventualRequest};
 use kv_core::model::request::{Reply, Request};
+use kv_core::model::time::Mono;
 
 use crate::check::consistency::{Guarantee, Violation};
 use crate::check::{Evidence, scans};
@@ -36,42 +38,56 @@ impl Poll<'_> {
 
 pub(crate) fn check(run: &Evidence<'_>) -> Option<Violation> {
     // No watch has to catch up before the cluster is healthy.
-    if run.world.now() < run.healthy_since {
+    if run.testbed.now() < run.healthy_since {
         return None;
     }
 
     // Only the next poll tells whether an answer has ended the watch, so the last poll is left out. If it has no
     // position, the client is just beginning a new watch, which has not caught up.
     let mut polls: Vec<_> = eventual_polls(run.history).collect();
-    let goes_on = polls.pop().is_some_and(|last| last.continues());
+    let last_poll = polls.pop();
+    let is_open = last_poll.is_some_and(|poll| poll.continues());
     // A new watch first asks each member for a position. The watch counts as begun with the last of those polls.
     let start = polls.iter().rposition(|poll| !poll.continues()).unwrap_or(0);
     let latest_watch = &polls[start..];
 
-    // The watch has caught up if it has read each member's changes to their end, after the cluster became healthy.
-    let mut reported_keys = BTreeSet::new();
-    let mut members_read = BTreeSet::new();
-    for Poll { request, exchange } in latest_watch {
-        if let Ok(Reply::Eventual(EventualReply::Changed(changed))) = &exchange.outcome {
-            reported_keys.extend(&changed.keys);
-            if changed.is_last && run.healthy_since <= exchange.called {
-                members_read.insert(request.member);
-            }
-        }
-    }
-
-    let layout = run.world.layout()?;
-    let has_read_all = layout.members.keys().all(|member| members_read.contains(member));
-    if !goes_on || !has_read_all {
+    let layout = run.testbed.layout()?;
+    let members_read = members_read_to_end(latest_watch, run.healthy_since);
+    let has_caught_up = layout.members.keys().all(|member| members_read.contains(member));
+    if !is_open || !has_caught_up {
         return stuck_watch(run, "eventual");
     }
     if !has_strong_caught_up(run) {
         return stuck_watch(run, "strong");
     }
+    missed_put(run, latest_watch)
+}
 
-    // The watch of `eventual` must have reported every put that was sent after the watch began, and acknowledged before
-    // the cluster became healthy.
-    let began = latest_watch[0].exchange.ended;
+/// The members whose changes a watch has read to their end, by a poll that was sent at `since` or later.
+fn members_read_to_end(watch: &[Poll<'_>], since: Mono) -> BTreeSet<NodeId> {
+    let mut members = BTreeSet::new();
+    for Poll { request, exchange } in watch {
+        if let Ok(Reply::Eventual(EventualReply::Changed(changed))) = &exchange.outcome
+            && changed.is_last
+            && since <= exchange.called
+        {
+            members.insert(request.member);
+        }
+    }
+    members
+}
+
+/// Checks that a watch of `eventual` has reported every put that was sent after the watch began, and acknowledged
+/// before the cluster became healthy.
+fn missed_put(run: &Evidence<'_>, watch: &[Poll<'_>]) -> Option<Violation> {
+    let mut reported_keys = BTreeSet::new();
+    for poll in watch {
+        if let Ok(Reply::Eventual(EventualReply::Changed(changed))) = &poll.exchange.outcome {
+            reported_keys.extend(&changed.keys);
+        }
+    }
+
+    let began = watch[0].exchange.ended;
     let writes = scans::writes(run.history, Keyspace::Eventual);
     let missed = writes
         .iter()

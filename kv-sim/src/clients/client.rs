@@ -31,12 +31,12 @@ pub(crate) trait Client: CloneClient + Debug + Send + Sync {
     fn exchange_kinds(&self) -> &'static [&'static str];
 
     /// Chooses the node for the next request. With `None`, the client sends nothing and pauses again.
-    fn choose_node(&mut self, world: &Situation<'_>, rng: &mut Rng) -> Option<u16> {
-        world.any_node(rng, |_| true)
+    fn choose_node(&mut self, situation: &Situation<'_>, rng: &mut Rng) -> Option<u16> {
+        situation.any_node(rng, |_| true)
     }
 
     /// Chooses the next request, after its node has been chosen.
-    fn next_request(&mut self, world: &Situation<'_>, rng: &mut Rng) -> ChosenRequest;
+    fn next_request(&mut self, situation: &Situation<'_>, rng: &mut Rng) -> ChosenRequest;
 
     /// Learns how the last request has ended.
     fn take_answer(&mut self, _outcome: &Outcome) {}
@@ -65,12 +65,16 @@ pub(crate) struct Situation<'a> {
     pub(super) causal_share: Ratio,
     /// Which keys generated clients prefer, and whether they remove any.
     pub(super) mix: Mix,
-    /// All requests of mixed clients and drills so far, with their outcomes. The length of this list is different for
-    /// each new request, so clients use it to make unique values.
+    /// All requests of mixed clients and drills so far, with their outcomes.
     pub(super) exchanges: &'a [Arc<Exchange>],
 }
 
 impl Situation<'_> {
+    /// A number that differs for each new exchange, from which clients make unique keys and values.
+    pub(super) fn unique_number(&self) -> usize {
+        self.exchanges.len()
+    }
+
     /// The quorum that clients ask for; `None` leaves it to the settings.
     pub(super) fn quorum(&self) -> Option<u32> {
         match self.workload.quorum {
@@ -119,55 +123,54 @@ pub(super) struct PacedClient {
     /// `None` while the client is switched off.
     longest_pause: Option<Micros>,
     /// The earliest time for the next request.
-    next: Mono,
-    /// Whether the client waits for an answer.
-    waits: bool,
+    pause_end: Mono,
+    awaits_answer: bool,
 }
 
 impl PacedClient {
     pub(super) fn new(client: Box<dyn Client>, rng: Rng) -> Self {
-        Self { client, rng, longest_pause: None, next: Mono(0), waits: false }
+        Self { client, rng, longest_pause: None, pause_end: Mono(0), awaits_answer: false }
     }
 
     /// Sets the longest pause between two requests, and begins a pause. `None` switches the client off.
     pub(super) fn set_pace(&mut self, now: Mono, longest_pause: Option<Micros>) {
         self.longest_pause = longest_pause;
-        self.pause(now);
+        self.begin_pause(now);
     }
 
     /// When the client sends its next request; `None` while it waits for an answer or is switched off.
     pub(super) fn due(&self, now: Mono) -> Option<Mono> {
-        if self.waits || self.longest_pause.is_none() {
+        if self.awaits_answer || self.longest_pause.is_none() {
             return None;
         }
 
         // If the answer came after the end of the pause, the request follows in the next microsecond.
-        Some(self.next.max(now + Micros(1)))
+        Some(self.pause_end.max(now + Micros(1)))
     }
 
     /// Begins the client's next request. Returns its node and the request, or `None` if no node is suitable.
-    pub(super) fn begin(&mut self, world: &Situation<'_>) -> Option<(u16, ChosenRequest)> {
+    pub(super) fn begin(&mut self, situation: &Situation<'_>) -> Option<(u16, ChosenRequest)> {
         // The pause counts from the beginning of a request. It also applies if no node is suitable.
-        self.pause(world.testbed.now());
-        let node = self.client.choose_node(world, &mut self.rng)?;
-        self.waits = true;
-        Some((node, self.client.next_request(world, &mut self.rng)))
+        self.begin_pause(situation.testbed.now());
+        let node = self.client.choose_node(situation, &mut self.rng)?;
+        self.awaits_answer = true;
+        Some((node, self.client.next_request(situation, &mut self.rng)))
     }
 
     /// Gives the client the outcome of its request.
     pub(super) fn end(&mut self, outcome: &Outcome) {
-        self.waits = false;
+        self.awaits_answer = false;
         self.client.take_answer(outcome);
         if self.client.has_backlog() {
             // A time in the past ends the pause.
-            self.next = Mono(0);
+            self.pause_end = Mono(0);
         }
     }
 
     /// Draws the earliest time for the next request.
-    fn pause(&mut self, now: Mono) {
+    fn begin_pause(&mut self, now: Mono) {
         if let Some(longest) = self.longest_pause {
-            self.next = now + Micros(self.rng.between(1, longest.0));
+            self.pause_end = now + Micros(self.rng.between(1, longest.0));
         }
     }
 }

@@ -21,8 +21,7 @@ use crate::testbed::durable_disk::Image;
 struct DiskLoss {
     at: Mono,
     node: NodeId,
-    /// For each other disk, the writes that it had.
-    others: Vec<Seen>,
+    writes_on_other_disks: Vec<Seen>,
 }
 
 /// The losses since `causal` was first used. Earlier ones do not matter, and noting one is slow.
@@ -44,12 +43,13 @@ impl DiskLosses {
             return;
         }
 
-        let others = (0..testbed.nodes())
+        let writes_on_other_disks = (0..testbed.nodes())
             .filter(|other| *other != node)
             .filter_map(|other| testbed.disk(other))
             .filter_map(|disk| Image::of(disk).causal_writes())
             .collect();
-        let loss = DiskLoss { at: testbed.now(), node: testbed.node_id(node), others };
+        let loss =
+            DiskLoss { at: testbed.now(), node: testbed.node_id(node), writes_on_other_disks };
         self.losses.push(Arc::new(loss));
     }
 
@@ -73,7 +73,8 @@ impl DiskLosses {
             let has_write = |seen: &Seen| seen.covers(record.operation.key(), version.dot);
 
             let is_replica_lost = later_losses().any(|loss| loss.node == replica);
-            let took_last_copy = |loss: &Arc<DiskLoss>| !loss.others.iter().any(has_write);
+            let took_last_copy =
+                |loss: &Arc<DiskLoss>| !loss.writes_on_other_disks.iter().any(has_write);
             if is_replica_lost && later_losses().any(took_last_copy) {
                 lost.insert(version.dot);
             }

@@ -39,7 +39,7 @@ pub struct History {
     /// The operations, by their numbers.
     records: BTreeMap<u64, OperationRecord>,
     /// The number of the first operation that has not ended yet.
-    first_open: u64,
+    first_open_operation: u64,
     exchanges: Vec<Arc<Exchange>>,
     /// The position of the first exchange that has not ended yet.
     first_open_exchange: usize,
@@ -51,21 +51,27 @@ impl History {
     /// Catches up with the clients. Whatever was still open last time is copied again, because it may have ended.
     pub(crate) fn follow_clients(&mut self, clients: &Clients) {
         self.disk_losses.clone_from(&clients.disk_losses);
+        self.follow_exchanges(clients);
+        self.follow_operations(clients);
+    }
 
-        // Copy the exchanges, from the first open one on. An exchange that has not ended yet has `NEVER` as its end.
+    fn follow_exchanges(&mut self, clients: &Clients) {
         let latest = clients.exchanges.iter().skip(self.first_open_exchange);
         self.exchanges.truncate(self.first_open_exchange);
         self.exchanges.extend(latest.clone().cloned());
         let newly_ended = latest.take_while(|exchange| exchange.ended != NEVER).count();
         self.first_open_exchange += newly_ended;
+    }
 
-        // Do the same for the operations.
-        for record in clients.operations().since(self.first_open) {
+    fn follow_operations(&mut self, clients: &Clients) {
+        for record in clients.operations().since(self.first_open_operation) {
             self.records.insert(record.number, record.clone());
         }
-        let open =
-            self.records.range(self.first_open..).find(|(_, record)| record.outcome.is_none());
-        self.first_open = open.map_or_else(|| self.end(), |(number, _)| *number);
+        let open = self
+            .records
+            .range(self.first_open_operation..)
+            .find(|(_, record)| record.outcome.is_none());
+        self.first_open_operation = open.map_or_else(|| self.end(), |(number, _)| *number);
     }
 
     /// The history as it was at the earlier time `at`, when the operations with numbers below `end` had begun. An
@@ -79,7 +85,7 @@ impl History {
         }
 
         let open = past.records.values().find(|record| record.outcome.is_none());
-        past.first_open = open.map_or(end, |record| record.number);
+        past.first_open_operation = open.map_or(end, |record| record.number);
         past
     }
 

@@ -123,12 +123,12 @@ impl Operations {
             options.write_quorum = choices.quorum.or(options.write_quorum);
         }
 
-        // `context` is for a write to `eventual`, and `seen` is for `causal`. `request` uses the one that applies.
         let chosen_context = choices.context.as_deref().and_then(Context::from_text);
-        let context = chosen_context.or_else(|| self.eventual_context(client, &operation));
-        let by_context = context.is_some();
-        let seen = client.and_then(|client| self.causal_context(client));
-        let request = request(&operation, options, context, session, seen);
+        let eventual_context = chosen_context.or_else(|| self.eventual_context(client, &operation));
+        let by_context = eventual_context.is_some();
+        let causal_context = client.and_then(|client| self.causal_context(client));
+        let state = ClientState { eventual_context, causal_context, session };
+        let request = request(&operation, options, state);
 
         let number = self.records.end();
         let record =
@@ -136,7 +136,7 @@ impl Operations {
         self.records.push(record);
         // `CausalClient::learn` must know whether the client's operations overlap, so note the last one that was sent.
         if let Some(client) = client.and_then(|client| self.causal.get_mut(&client)) {
-            client.sent_with = Some(number);
+            client.last_sent = Some(number);
         }
         (number, request)
     }
@@ -221,7 +221,7 @@ fn keep_context(
 struct CausalClient {
     context: CausalContext,
     /// The number of the last operation that was sent with this context. `None` once a reply has arrived since.
-    sent_with: Option<u64>,
+    last_sent: Option<u64>,
 }
 
 impl CausalClient {
@@ -230,7 +230,7 @@ impl CausalClient {
         // A reply's context includes the one that was sent, so a real client simply replaces its own. But a script can
         // make a client's operations overlap. Each reply may then lack what another has seen, so they are merged.
         // Replacing is safe only if nothing else was sent or received between this request and its reply.
-        let is_last_sent = self.sent_with.take() == Some(record.number);
+        let is_last_sent = self.last_sent.take() == Some(record.number);
         if is_last_sent {
             self.context.clone_from(&reply.context);
         } else {
@@ -249,18 +249,27 @@ pub(crate) fn strong(request: StrongRequest) -> Request {
     Request::Strong { request, timeout: None }
 }
 
-/// Builds the request for an operation. In `eventual`, it has options, and a write may have a context. A write in
-/// `strong` may belong to a session. Operations in `causal` send what their client has `seen`.
+/// What a client carries over from its earlier requests. The default is that of a client which remembers nothing.
+#[derive(Default)]
+pub(crate) struct ClientState<'a> {
+    /// The values that a write to `eventual` replaces.
+    pub(crate) eventual_context: Option<Context>,
+    /// What the client has seen in `causal`.
+    pub(crate) causal_context: Option<&'a CausalContext>,
+    /// The session and number of a write to `strong`.
+    pub(crate) session: Option<SessionSeq>,
+}
+
+/// Builds the request for an operation. The `options` apply only in `eventual`.
 pub(crate) fn request(
     operation: &ClientOperation,
     options: QuorumOptions,
-    context: Option<Context>,
-    session: Option<SessionSeq>,
-    seen: Option<&CausalContext>,
+    state: ClientState<'_>,
 ) -> Request {
+    let ClientState { eventual_context, causal_context, session } = state;
     let key = operation.key().clone();
     let verb = operation.verb();
-    let basis = context.map_or(Basis::ReadFirst, Basis::Context);
+    let basis = eventual_context.map_or(Basis::ReadFirst, Basis::Context);
     // `eventual` and `causal` know only get, put and delete. Any verb with a value counts as a put there.
     let access = match (verb, operation.value()) {
         (Verb::Get, _) => Access::Get,
@@ -275,7 +284,7 @@ pub(crate) fn request(
             Access::Delete => EventualRequest::Delete { key, basis, options },
         }),
         Keyspace::Causal => {
-            let context = seen.cloned().unwrap_or_default();
+            let context = causal_context.cloned().unwrap_or_default();
             Request::Causal { request: CausalRequest::Key { key, access, context }, timeout: None }
         }
         Keyspace::Strong => strong(strong_request(key, verb.clone(), session)),

@@ -38,9 +38,9 @@ impl Operator {
         &self.errors
     }
 
-    /// Notes an event that a node has reported. Returns `true` once, when the first node has become a member, so that
-    /// the initial settings can be sent to it.
-    pub(super) fn observe(&mut self, node: u16, event: &EventKind) -> bool {
+    /// Whether this event is the one that the initial settings wait for: the first node has become a member, and can
+    /// be sent them. Returns `true` at most once.
+    pub(super) fn take_first_join(&mut self, node: u16, event: &EventKind) -> bool {
         let has_joined = matches!(event, EventKind::Founded(_) | EventKind::Joined(_));
         let is_ready = self.awaits_cluster && node == 0 && has_joined;
         if is_ready {
@@ -77,6 +77,8 @@ mod tests {
         for (node, force) in [(0, false), (1, true)] {
             operator.answered(Purpose::Removal { node, force }, Ok(Reply::Done));
         }
-        assert_eq!([0, 0, 1].map(|node| operator.take_removed(node)), [true, false, false]);
+        assert!(operator.take_removed(0), "the removal was planned");
+        assert!(!operator.take_removed(0), "the removal has been taken already");
+        assert!(!operator.take_removed(1), "the removal was forced");
     }
 }

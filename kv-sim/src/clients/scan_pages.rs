@@ -21,8 +21,9 @@ use crate::testbed::action::Scan;
 /// The kind under which the history lists the requests for a page.
 pub(crate) const KIND: &str = "page of a scan";
 
-/// The most keys of a page.
-const LIMIT: u32 = 1_000;
+const PAGE_KEYS_MAX: u32 = 1_000;
+
+const ONLY_EVENTUAL_PART: u16 = 0;
 
 /// Some keys of a scan.
 #[derive(Clone, Debug, Default)]
@@ -50,20 +51,25 @@ pub(crate) fn request(scan: Scan) -> Request {
 
     match keyspace {
         Keyspace::Eventual => {
-            let scan =
-                ScanRequest { prefix, after, limit: LIMIT, values: true, ..ScanRequest::default() };
+            let scan = ScanRequest {
+                prefix,
+                after,
+                limit: PAGE_KEYS_MAX,
+                values: true,
+                ..ScanRequest::default()
+            };
             EventualRequest::Scan(scan).into()
         }
         Keyspace::Causal => {
             let start = Cursor { partition: part, key };
             let coverage = Coverage::Usual;
-            let scan = CausalScan { prefix, start, limit: LIMIT, values: true, coverage };
+            let scan = CausalScan { prefix, start, limit: PAGE_KEYS_MAX, values: true, coverage };
             Request::Causal { request: CausalRequest::Scan(scan), timeout: None }
         }
         Keyspace::Strong => {
             let shard = ShardId(part.into());
             let freshness = Freshness::Linearizable;
-            strong(StrongRequest::Scan { shard, prefix, after, limit: LIMIT, freshness })
+            strong(StrongRequest::Scan { shard, prefix, after, limit: PAGE_KEYS_MAX, freshness })
         }
     }
 }
@@ -83,7 +89,7 @@ pub(crate) fn page(scan: &Scan, reply: Reply, shards: u32) -> ScanPage {
             }
 
             if let Some(key) = next {
-                page.next = Some(continue_at(0, key));
+                page.next = Some(continue_at(ONLY_EVENTUAL_PART, key));
             }
         }
         Reply::Causal(CausalReply::Page(found)) => {
@@ -109,6 +115,7 @@ pub(crate) fn page(scan: &Scan, reply: Reply, shards: u32) -> ScanPage {
                 page.next = Some(continue_at(scan.part + 1, Bytes::new()));
             }
         }
+        // A request for a page gets no other reply.
         _ => {}
     }
     page

@@ -26,14 +26,14 @@ struct ClientSessions {
     /// The id of the client's session in each shard, as far as those are open.
     session: Session,
     /// Whether the client waits for the answer to a request for a session.
-    opening: bool,
+    is_opening: bool,
     /// The number of the client's last write.
-    last: u64,
+    last_write_number: u64,
 }
 
 impl Sessions {
     /// Takes the number for the next write of a client, with its session. `None` until all its sessions are open.
-    pub(crate) fn next(&mut self, client: u16, shards: u32) -> Option<SessionSeq> {
+    pub(crate) fn next_write(&mut self, client: u16, shards: u32) -> Option<SessionSeq> {
         let state = self.0.get_mut(&client)?;
         if state.session.0.len() < shards as usize {
             return None;
@@ -41,13 +41,17 @@ impl Sessions {
 
         // The client does one operation at a time and never retries. So it acknowledges all earlier writes, which lets
         // the store forget their answers.
-        let acknowledged = state.last;
-        state.last += 1;
-        Some(SessionSeq { session: state.session.clone(), seq: state.last, acknowledged })
+        let acknowledged = state.last_write_number;
+        state.last_write_number += 1;
+        Some(SessionSeq {
+            session: state.session.clone(),
+            seq: state.last_write_number,
+            acknowledged,
+        })
     }
 
     /// The shard in which a client should open its next session, if it needs one. The caller must send that request,
-    /// and pass its outcome to [`Self::opened`]. Until then, this returns `None`.
+    /// and pass its outcome to [`Self::on_opening_answer`]. Until then, this returns `None`.
     pub(crate) fn begin_opening(&mut self, client: u16, shards: u32) -> Option<ShardId> {
         let uses_sessions = !client.is_multiple_of(2);
         if !uses_sessions {
@@ -55,18 +59,18 @@ impl Sessions {
         }
 
         let state = self.0.entry(client).or_default();
-        let next = state.session.0.len() as u32;
-        if next >= shards || state.opening {
+        let next_shard = state.session.0.len() as u32;
+        if next_shard >= shards || state.is_opening {
             return None;
         }
-        state.opening = true;
-        Some(ShardId(next))
+        state.is_opening = true;
+        Some(ShardId(next_shard))
     }
 
     /// Handles the answer to a request for a session.
-    pub(crate) fn opened(&mut self, client: u16, shard: ShardId, outcome: &Outcome) {
+    pub(crate) fn on_opening_answer(&mut self, client: u16, shard: ShardId, outcome: &Outcome) {
         let Some(state) = self.0.get_mut(&client) else { return };
-        state.opening = false;
+        state.is_opening = false;
 
         // The sessions may have expired in the meantime, and then the client begins again with the first shard.
         if let Ok(Reply::Strong(StrongReply::Session(id))) = outcome
@@ -77,12 +81,12 @@ impl Sessions {
     }
 
     /// Handles the answer to an operation. A conflict means that the sessions of the client have expired.
-    pub(crate) fn answered(&mut self, client: u16, outcome: &Outcome) {
+    pub(crate) fn on_operation_answer(&mut self, client: u16, outcome: &Outcome) {
         if let Err(RequestError::Conflict(_)) = outcome
             && let Some(state) = self.0.get_mut(&client)
         {
             state.session = Session(Vec::new());
-            state.last = 0;
+            state.last_write_number = 0;
         }
     }
 }

@@ -45,11 +45,11 @@ impl Reminders {
 
     pub(super) fn withdraw_all(&mut self, testbed: &mut Testbed, is_obsolete: fn(Due) -> bool) {
         self.0.retain(|ticket, due| {
-            let withdraws = is_obsolete(*due);
-            if withdraws {
+            let is_withdrawn = is_obsolete(*due);
+            if is_withdrawn {
                 testbed.withdraw(*ticket);
             }
-            !withdraws
+            !is_withdrawn
         });
     }
 

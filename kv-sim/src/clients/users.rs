@@ -29,6 +29,7 @@ use crate::clients::client::{ChosenRequest, Client, Situation};
 use crate::clients::mixed::one_of;
 use crate::clients::mixed::scans::page_request;
 use crate::clients::mixed::transactions::transact;
+use crate::clients::operations::ClientState;
 use crate::clients::operations::{self, quorums, strong};
 use crate::testbed::Testbed;
 use crate::testbed::action::ClientOperation;
@@ -104,7 +105,7 @@ pub(crate) fn requests(testbed: &Testbed, member: NodeId, token: Token) -> Vec<(
     use Right::{Administer, Read, Write};
 
     let options = quorums(Some(1));
-    let single = |operation| operations::request(&operation, options, None, None, None);
+    let single = |operation| operations::request(&operation, options, ClientState::default());
     let get = |keyspace| single(ClientOperation::get(keyspace, KEY));
     let put = |keyspace| single(ClientOperation::put(keyspace, KEY, KEY));
     let scan = |keyspace| {
@@ -172,12 +173,12 @@ pub(crate) fn user(name: &str, role: &str, key_byte: u8) -> AuthChange {
 }
 
 /// A random running node; `None` in a run without users, so that these clients send nothing.
-fn any_node(world: &Situation<'_>, rng: &mut Rng) -> Option<u16> {
-    let node = world.any_node(rng, |_| true);
+fn any_node(situation: &Situation<'_>, rng: &mut Rng) -> Option<u16> {
+    let node = situation.any_node(rng, |_| true);
     // Only a run whose nodes have random zones, weights and limits (`Action::Vary`) can have users. Of those, the seeds
     // 1, 4, 7 and so on do.
-    let seed = world.testbed.config().seed;
-    let has_users = world.testbed.is_varied() && seed % SEEDS_PER_RUN_WITH_USERS == 1;
+    let seed = situation.testbed.config().seed;
+    let has_users = situation.testbed.is_varied() && seed % SEEDS_PER_RUN_WITH_USERS == 1;
     if has_users { node } else { None }
 }
 
@@ -197,14 +198,14 @@ impl Client for User {
         &[]
     }
 
-    fn choose_node(&mut self, world: &Situation<'_>, rng: &mut Rng) -> Option<u16> {
-        self.node = any_node(world, rng)?;
+    fn choose_node(&mut self, situation: &Situation<'_>, rng: &mut Rng) -> Option<u16> {
+        self.node = any_node(situation, rng)?;
         Some(self.node)
     }
 
-    fn next_request(&mut self, world: &Situation<'_>, rng: &mut Rng) -> ChosenRequest {
+    fn next_request(&mut self, situation: &Situation<'_>, rng: &mut Rng) -> ChosenRequest {
         // Three times in four, the client adopts the signing key that its node knows. Otherwise it keeps its old one.
-        let layout = world.testbed.node(self.node).and_then(|node| node.layout());
+        let layout = situation.testbed.node(self.node).and_then(|node| node.layout());
         if let Some(user) = layout.and_then(|layout| layout.auth.users.get(NAME))
             && rng.below(4) > 0
         {
@@ -215,7 +216,7 @@ impl Client for User {
         // One request in eight has no token.
         let token = if rng.below(8) == 0 { Token::Missing } else { Token::Signed(self.key_byte) };
 
-        let mut all = requests(world.testbed, world.testbed.node_id(self.node), token);
+        let mut all = requests(situation.testbed, situation.testbed.node_id(self.node), token);
         let chosen = rng.below(all.len() as u64) as usize;
         let (attempt, request) = all.swap_remove(chosen);
         ChosenRequest::OfUser(attempt, request)
@@ -232,12 +233,13 @@ impl Client for Administrator {
         &[]
     }
 
-    fn choose_node(&mut self, world: &Situation<'_>, rng: &mut Rng) -> Option<u16> {
-        any_node(world, rng)
+    fn choose_node(&mut self, situation: &Situation<'_>, rng: &mut Rng) -> Option<u16> {
+        any_node(situation, rng)
     }
 
-    fn next_request(&mut self, world: &Situation<'_>, rng: &mut Rng) -> ChosenRequest {
-        let auth = world.testbed.layout().map(|layout| (*layout.auth).clone()).unwrap_or_default();
+    fn next_request(&mut self, situation: &Situation<'_>, rng: &mut Rng) -> ChosenRequest {
+        let auth =
+            situation.testbed.layout().map(|layout| (*layout.auth).clone()).unwrap_or_default();
 
         // Whatever is missing is set up first. After that, the changes are random: of ten, one switches authentication
         // off, one removes the user, three give the user a new signing key and a role, and five change the role's

@@ -9,6 +9,7 @@
 use alloc::boxed::Box;
 use alloc::format;
 
+use bytes::Bytes;
 use kv_core::model::Keyspace;
 use kv_core::model::time::Micros;
 use kv_core::primitives::rng::{Ratio, Rng};
@@ -32,7 +33,7 @@ const TTLS: [Micros; 3] =
 /// Creates the generated client with this number. It is switched off until its pace is set.
 pub(super) fn client(seed: u64, number: u16) -> PacedClient {
     let rng = RandomSource::Client(number).generator(seed);
-    PacedClient::new(Box::new(Generated { number, operations: 0 }), rng)
+    PacedClient::new(Box::new(Generated { number, operations_begun: 0 }), rng)
 }
 
 /// The longest pause between two operations of a client; `None` if the workload does not use this client.
@@ -52,8 +53,7 @@ pub(super) fn longest_pause(workload: Workload, client: u16) -> Option<Micros> {
 #[derive(Clone, Debug)]
 struct Generated {
     number: u16,
-    /// The number of operations that the client has begun.
-    operations: u64,
+    operations_begun: u64,
 }
 
 impl Client for Generated {
@@ -62,52 +62,37 @@ impl Client for Generated {
         &[]
     }
 
-    /// Chooses a random node. If that node is down or not in use, the client takes the next one that is in use, and
-    /// wraps around after the last. If no node is in use, it keeps its first choice.
-    fn choose_node(&mut self, world: &Situation<'_>, rng: &mut Rng) -> Option<u16> {
-        let nodes = world.testbed.nodes();
+    /// Chooses a random node. If that node gets no requests, the client takes the next one that does, and wraps around
+    /// after the last. If no node does, it keeps its first choice.
+    fn choose_node(&mut self, situation: &Situation<'_>, rng: &mut Rng) -> Option<u16> {
+        let nodes = situation.testbed.nodes();
         let chosen = rng.below(nodes.into()) as u16;
-        let first_used =
-            (chosen..nodes).chain(0..chosen).find(|node| is_used(world.testbed, *node));
-        Some(first_used.unwrap_or(chosen))
+        let first_serving =
+            (chosen..nodes).chain(0..chosen).find(|node| gets_requests(situation.testbed, *node));
+        Some(first_serving.unwrap_or(chosen))
     }
 
-    fn next_request(&mut self, world: &Situation<'_>, rng: &mut Rng) -> ChosenRequest {
-        self.operations += 1;
-        let Situation { workload, causal_share, mix, .. } = *world;
+    fn next_request(&mut self, situation: &Situation<'_>, rng: &mut Rng) -> ChosenRequest {
+        self.operations_begun += 1;
+        let Situation { workload, mix, .. } = *situation;
 
-        // A *hot* operation chooses only among the first few keys, so that those see more conflicts. A run without hot
-        // keys skips this draw.
-        let is_hot = mix.hot_keys > 0 && rng.chance(mix.hot_share);
-        let keys = if is_hot { mix.hot_keys.min(workload.keys) } else { workload.keys };
-        let key = format!("k{}", rng.between(1, keys.into())).into();
+        let key = random_key(situation, rng);
 
-        // A *draw* takes a number from the client's generator, so skipping one changes all later operations.
-        // `deletes` is drawn even for a read. `mix.removes` says whether keys may vanish, by a delete or an expiry.
+        // `deletes` is drawn even for a read, because skipping a draw would change all later operations.
+        // `mix.removes` says whether keys may vanish, by a delete or an expiry.
         let writes = rng.chance(workload.writes);
         let deletes = rng.chance(DELETES) && mix.removes;
-        let expires = self.operations.is_multiple_of(EXPIRY_PERIOD) && mix.removes;
-
-        // `causal` takes its share first, and `strong` a share of the rest. A run without `causal` skips that draw.
-        let is_strong = rng.chance(workload.strong);
-        let uses_causal = causal_share.numerator > 0;
-        let is_causal = uses_causal && rng.chance(causal_share);
-        let keyspace = if is_causal {
-            Keyspace::Causal
-        } else if is_strong {
-            Keyspace::Strong
-        } else {
-            Keyspace::Eventual
-        };
+        let expires = self.operations_begun.is_multiple_of(EXPIRY_PERIOD) && mix.removes;
+        let keyspace = random_keyspace(situation, rng);
 
         // The names in values count clients from 1.
-        let value = || format!("v{}.{}", u32::from(self.number) + 1, self.operations).into();
+        let value = || format!("v{}.{}", u32::from(self.number) + 1, self.operations_begun).into();
         let operation = if !writes {
             ClientOperation::get(keyspace, key)
         } else if deletes {
             ClientOperation::delete(keyspace, key)
         } else if keyspace == Keyspace::Strong && expires {
-            let period = (self.operations / EXPIRY_PERIOD) as usize;
+            let period = (self.operations_begun / EXPIRY_PERIOD) as usize;
             let ttl = TTLS[period % TTLS.len()];
             ClientOperation::strong(key, Verb::PutFor(value(), ttl))
         } else {
@@ -117,11 +102,35 @@ impl Client for Generated {
     }
 }
 
+fn random_key(situation: &Situation<'_>, rng: &mut Rng) -> Bytes {
+    let Situation { workload, mix, .. } = *situation;
+    // A *hot* operation chooses only among the first few keys, so that those see more conflicts. A run without hot keys
+    // skips this draw.
+    let is_hot = mix.hot_keys > 0 && rng.chance(mix.hot_share);
+    let keys = if is_hot { mix.hot_keys.min(workload.keys) } else { workload.keys };
+    format!("k{}", rng.between(1, keys.into())).into()
+}
+
+/// `causal` takes its share of the operations first, and `strong` a share of the rest.
+fn random_keyspace(situation: &Situation<'_>, rng: &mut Rng) -> Keyspace {
+    let is_strong = rng.chance(situation.workload.strong);
+    // A run without `causal` skips that draw.
+    let uses_causal = situation.causal_share.numerator > 0;
+    let is_causal = uses_causal && rng.chance(situation.causal_share);
+    if is_causal {
+        Keyspace::Causal
+    } else if is_strong {
+        Keyspace::Strong
+    } else {
+        Keyspace::Eventual
+    }
+}
+
 /// Whether generated clients send requests to a node.
 ///
 /// Like a load balancer, they use a running member unless it is leaving. After `Action::Vary`, which makes a run
 /// harder, they use any running node with a layout, like a load balancer whose list is out of date.
-fn is_used(testbed: &Testbed, index: u16) -> bool {
+fn gets_requests(testbed: &Testbed, index: u16) -> bool {
     let Some(node) = testbed.node(index) else { return false };
     // A node without a layout is not in a cluster yet. The initial nodes are used anyway, but added nodes are not.
     let Some(layout) = node.layout() else { return index < testbed.config().nodes };

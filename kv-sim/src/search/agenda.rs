@@ -73,30 +73,39 @@ impl Agenda {
         &self.fault_counts
     }
 
-    /// Runs a world, and carries out the planned actions at their times. Those that are not possible then are dropped.
+    /// Runs a world, and carries out the planned actions at their times.
     pub(super) fn run_until(&mut self, world: &mut World, until: Mono) {
         while world.now() < until {
-            let mut next_stop = until;
-            if let Some(planned) = self.planned.keys().next() {
-                next_stop = next_stop.min(*planned);
-            }
-            // An ambush must notice its moment at once, so the world then advances event by event.
-            if !self.ambushes.is_empty()
-                && let Some(next_event) = world.next_due()
-            {
-                next_stop = next_stop.min(next_event);
-            }
-
+            let next_look = self.next_look(world, until);
             let old_trace_len = world.trace_len();
-            world.advance_to(next_stop);
+            world.advance_to(next_look);
             self.trigger_ambushes(world, old_trace_len);
+            self.act_if_due(world);
+        }
+    }
 
-            if let Some(first) = self.planned.first_entry()
-                && *first.key() <= world.now()
-            {
-                for action in first.remove() {
-                    drop(world.act(action));
-                }
+    /// How far the world may run before the agenda has to look at it again.
+    fn next_look(&self, world: &World, until: Mono) -> Mono {
+        let mut at = until;
+        if let Some(planned) = self.planned.keys().next() {
+            at = at.min(*planned);
+        }
+        // An ambush must notice its moment at once, so the world then advances event by event.
+        if !self.ambushes.is_empty()
+            && let Some(next_event) = world.next_due()
+        {
+            at = at.min(next_event);
+        }
+        at
+    }
+
+    /// Carries out the earliest planned actions, if their time has come. Those that the world refuses are dropped.
+    fn act_if_due(&mut self, world: &mut World) {
+        if let Some(earliest) = self.planned.first_entry()
+            && *earliest.key() <= world.now()
+        {
+            for action in earliest.remove() {
+                drop(world.act(action));
             }
         }
     }

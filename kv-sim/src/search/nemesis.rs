@@ -42,10 +42,10 @@ pub struct Nemesis {
     memory: Memory,
 
     /// The choices for the main draw of a round, each as often as its weight says.
-    main: Vec<Draw>,
+    main_draws: Vec<Draw>,
 
     /// The draws that may come before the main one.
-    further: Vec<FurtherDraw>,
+    further_draws: Vec<FurtherDraw>,
 }
 
 /// A draw with a [`Chance::OneRoundIn`].
@@ -62,8 +62,8 @@ impl Nemesis {
         let mut rng = RandomSource::Nemesis.generator(seed);
         let shape = Shape::draw(seed, plan, &mut rng);
 
-        let mut main = Vec::new();
-        let mut further = Vec::new();
+        let mut main_draws = Vec::new();
+        let mut further_draws = Vec::new();
         for fault in FAULTS.iter().filter(|fault| (fault.occurs_in)(&shape)) {
             let is_kind_wanted = shape.faults.contains(fault.kind);
             for &(chance, draw) in fault.draws {
@@ -74,9 +74,9 @@ impl Nemesis {
                 }
                 match chance {
                     Chance::Weight(weight) | Chance::Repair(weight) => {
-                        main.extend(iter::repeat_n(draw, weight as usize));
+                        main_draws.extend(iter::repeat_n(draw, weight as usize));
                     }
-                    Chance::OneRoundIn(one_in) => further.push(FurtherDraw { one_in, draw }),
+                    Chance::OneRoundIn(one_in) => further_draws.push(FurtherDraw { one_in, draw }),
                 }
             }
         }
@@ -85,7 +85,7 @@ impl Nemesis {
         if shape.disk_damage != DiskDamage::None {
             memory.calm_period = Some(HEAD_START);
         }
-        Self { shape, rng, memory, main, further }
+        Self { shape, rng, memory, main_draws, further_draws }
     }
 
     /// The cluster to attack.
@@ -138,24 +138,24 @@ impl Nemesis {
     pub(super) fn act_now(&mut self, world: &mut World) {
         self.adjust_clients(world);
 
-        for FurtherDraw { one_in, draw } in self.further.clone() {
+        for FurtherDraw { one_in, draw } in self.further_draws.clone() {
             if self.rng.below(one_in) == 0 {
                 self.play_one_of(world, &[draw]);
             }
         }
-        self.play_one_of(world, &self.main.clone());
+        self.play_one_of(world, &self.main_draws.clone());
     }
 
     /// Makes the clients use `causal`, or fall silent, if the shape of the run asks for that and they do not yet.
     fn adjust_clients(&self, world: &mut World) {
         let has_begun_causal = || world.actions().iter().any(|timed| timed.action == USE_CAUSAL);
         if self.shape.uses_causal && !has_begun_causal() {
-            attempt(world, [USE_CAUSAL]);
+            act_if_possible(world, [USE_CAUSAL]);
         }
 
         if self.is_idle(world.now()) && world.workload().per_second > 0 {
             let silence = Workload { per_second: 0, ..world.workload() };
-            attempt(world, [Action::Workload(silence), Action::MixedClients(false)]);
+            act_if_possible(world, [Action::Workload(silence), Action::MixedClients(false)]);
         }
     }
 
@@ -178,7 +178,7 @@ impl Nemesis {
         let other = rng.below(world.nodes().into()) as u16;
         let draw = one_of(rng, draws);
         let actions = draw(&mut Round { world, shape, rng, memory, node, other });
-        attempt(world, actions);
+        act_if_possible(world, actions);
     }
 }
 
@@ -201,7 +201,7 @@ pub(super) enum Ending {
 
 /// Ends the faults and the load of the generated clients: all nodes run, and all messages arrive.
 pub(super) fn end_faults(world: &mut World, ending: Ending) {
-    attempt(world, [Action::Workload(Workload { per_second: 0, ..world.workload() })]);
+    act_if_possible(world, [Action::Workload(Workload { per_second: 0, ..world.workload() })]);
 
     // The table begins with the crashes. It is read backwards, so that nodes restart when everything else works.
     for end in FAULTS.iter().rev().filter_map(|fault| fault.end) {
@@ -219,7 +219,7 @@ pub(super) fn end_faults(world: &mut World, ending: Ending) {
                 actions.push(Action::Fill { node, free: capacity.saturating_sub(disk.used()) });
             }
         }
-        attempt(world, actions);
+        act_if_possible(world, actions);
     }
 }
 
@@ -237,13 +237,13 @@ pub(super) fn readmit(world: &mut World) -> bool {
         (0..world.nodes()).filter(|&node| is_outsider(node) || cannot_read(node)).collect();
 
     for &node in &to_readmit {
-        attempt(world, [Action::Wipe { node }, Action::Restart { node }]);
+        act_if_possible(world, [Action::Wipe { node }, Action::Restart { node }]);
     }
     !to_readmit.is_empty()
 }
 
 /// Carries out those actions that are possible now. The others change nothing.
-fn attempt(world: &mut World, actions: impl IntoIterator<Item = Action>) {
+fn act_if_possible(world: &mut World, actions: impl IntoIterator<Item = Action>) {
     for action in actions {
         drop(world.act(action));
     }

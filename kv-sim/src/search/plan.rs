@@ -98,7 +98,7 @@ impl Faults {
         bit_of(kind).is_ok_and(|bit| self.0 & bit != 0)
     }
 
-    /// The same set without the kind with this name.
+    /// The same set without the kind with this name. An unknown name removes nothing.
     #[must_use]
     pub fn without(self, kind: &str) -> Self {
         Self(self.0 & !bit_of(kind).unwrap_or(0))

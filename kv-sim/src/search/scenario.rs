@@ -32,13 +32,13 @@ pub fn of(report: &Report) -> Option<String> {
     let mut world = World::new(config.clone()).ok()?;
     let mut names = Names::default();
     for TimedAction { at, action } in actions {
-        script += &format!("{}: {}\n", moment(*at), action.command()?);
+        script += &format!("{}: {}\n", exact_time(*at), action.command()?);
         names.learn(&world);
         world.advance_to(*at);
         world.act(action.clone()).ok()?;
     }
 
-    script += &format!("run until={}\nanswers\ncheck\n---\n", moment(*until));
+    script += &format!("run until={}\nanswers\ncheck\n---\n", exact_time(*until));
     names.learn(&world);
     world.advance_to(*until);
     names.learn(&world);
@@ -71,7 +71,6 @@ fn verdict(violation: Option<&Violation>) -> String {
     violation.map_or_else(|| String::from("no violation\n"), |violation| format!("{violation}\n"))
 }
 
-/// Formats a time of the run exactly.
-fn moment(at: Mono) -> String {
+fn exact_time(at: Mono) -> String {
     format!("{}.{:06}s", at.0 / 1_000_000, at.0 % 1_000_000)
 }

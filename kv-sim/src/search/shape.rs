@@ -24,6 +24,10 @@ const REPLICAS_MAX: u64 = 5;
 /// change between the two ways, when it loses a member.
 const LARGE_SIZES: [u16; 4] = [13, 13, 14, 16];
 
+/// With these short timeouts, a new leader is elected before the requests of clients time out.
+const FAST_ELECTIONS: [(Setting, u64); 2] =
+    [(Setting::ElectionTimeoutMs, 150), (Setting::RaftHeartbeatMs, 25)];
+
 /// The cluster to attack, and which faults it must survive.
 pub(super) struct Shape {
     pub(super) config: SimConfig,
@@ -83,16 +87,10 @@ impl Shape {
         let network =
             if plan.faults.contains("loss") { bad_network } else { NetworkConfig::default() };
 
-        let mut settings = vec![
-            (Setting::RequestTimeoutMs, 500),
-            (Setting::ReadQuorum, majority),
-            (Setting::WriteQuorum, majority),
-            (Setting::AntiEntropyIntervalMs, 500),
-        ];
         // A third of the runs has 8 partitions, and these runs also get fast elections.
+        let mut settings = basic_settings(majority);
         if partitions == 8 {
-            // With these short timeouts, a new leader is elected before the requests of clients time out.
-            settings.extend([(Setting::ElectionTimeoutMs, 150), (Setting::RaftHeartbeatMs, 25)]);
+            settings.extend(FAST_ELECTIONS);
         }
 
         // Tables can only be damaged once enough was written to create them.
@@ -117,16 +115,12 @@ impl Shape {
             },
         };
 
-        // Some runs lose their load after 2 to 6 seconds, because only then do Raft groups sleep and links close. Large
-        // clusters do so more often, as an idle cluster costs less to simulate.
-        let runs_per_idle_run = if is_large { 2 } else { 6 };
-        let mut idle_from = None;
-        if plan.varied && rng.below(runs_per_idle_run) == 0 {
-            idle_from = Some(Mono(rng.between(2, 6) * 1_000_000));
-        }
+        // Large clusters fall idle more often, as an idle cluster costs less to simulate.
+        let idle_one_in = if is_large { 2 } else { 6 };
+        let idle_from = if plan.varied { draw_idle_time(idle_one_in, rng) } else { None };
 
-        let keeps_settings = plan.settings.is_some();
         // Settings that the user has chosen must stay, so the fault that changes settings is left out.
+        let keeps_settings = plan.settings.is_some();
         Self {
             config,
             faults: if keeps_settings { plan.faults.without("settings") } else { plan.faults },
@@ -138,6 +132,22 @@ impl Shape {
             idle_from,
         }
     }
+}
+
+fn basic_settings(quorum: u64) -> Vec<(Setting, u64)> {
+    vec![
+        (Setting::RequestTimeoutMs, 500),
+        (Setting::ReadQuorum, quorum),
+        (Setting::WriteQuorum, quorum),
+        (Setting::AntiEntropyIntervalMs, 500),
+    ]
+}
+
+/// Some runs lose their load after 2 to 6 seconds, because only then do Raft groups sleep and links close. Returns that
+/// time, in one of `one_in` runs.
+fn draw_idle_time(one_in: u64, rng: &mut Rng) -> Option<Mono> {
+    let falls_idle = rng.below(one_in) == 0;
+    if falls_idle { Some(Mono(rng.between(2, 6) * 1_000_000)) } else { None }
 }
 
 /// Whether a seed has a large cluster, as one in ten does: those whose last two digits add up to 7 or 17, such as 7,

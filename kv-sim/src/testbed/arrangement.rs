@@ -78,7 +78,7 @@ fn is_valid(placement: &Placement) -> bool {
 }
 
 /// Translates the indices of nodes into their ids; `None` if an index is out of range.
-fn ids_of<C: FromIterator<NodeId>>(nodes: &[u16], ids: &[NodeId]) -> Option<C> {
+fn ids_of<Collection: FromIterator<NodeId>>(nodes: &[u16], ids: &[NodeId]) -> Option<Collection> {
     nodes.iter().map(|node| ids.get(usize::from(*node)).copied()).collect()
 }
 

@@ -16,7 +16,7 @@ use kv_core::storage::{Store, StoreOptions};
 
 /// The store is opened again after this many syncs. Only opening reads the log from its start, and so reveals a write
 /// that has destroyed earlier records.
-const REOPEN_EVERY: u64 = 64;
+const SYNCS_PER_REOPENING: u64 = 64;
 
 /// The durable part of a disk, with the store on it.
 #[derive(Clone, Debug)]
@@ -50,8 +50,9 @@ impl Image {
         // `records` counts the syncs that have only extended the log, and `files` all other changes, such as new
         // tables.
         let has_only_new_records = old.files == new.files;
-        // A reopening is due whenever the count passes a multiple of `REOPEN_EVERY`.
-        let is_reopening_due = old.records / REOPEN_EVERY != new.records / REOPEN_EVERY;
+        // A reopening is due whenever the count passes a multiple of `SYNCS_PER_REOPENING`.
+        let is_reopening_due =
+            old.records / SYNCS_PER_REOPENING != new.records / SYNCS_PER_REOPENING;
         let may_stay_open = has_only_new_records && !is_reopening_due;
 
         // `follow_log` reads the new records. It returns false if the log has moved on to another file.

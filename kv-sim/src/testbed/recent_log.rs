@@ -8,8 +8,7 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// The number of entries in a chunk.
-const CHUNK: u64 = 64;
+const CHUNK_ENTRIES: u64 = 64;
 
 /// A log that forgets its oldest entries. An entry keeps its index, which counts from the beginning of the log.
 #[derive(Clone, Debug)]
@@ -30,8 +29,8 @@ impl<T: Clone> RecentLog<T> {
     }
 
     pub(crate) fn push(&mut self, entry: T) {
-        if self.end.is_multiple_of(CHUNK) {
-            self.chunks.push_back(Arc::new(Vec::with_capacity(CHUNK as usize)));
+        if self.end.is_multiple_of(CHUNK_ENTRIES) {
+            self.chunks.push_back(Arc::new(Vec::with_capacity(CHUNK_ENTRIES as usize)));
         }
         if let Some(chunk) = self.chunks.back_mut() {
             Arc::make_mut(chunk).push(entry);
@@ -43,9 +42,9 @@ impl<T: Clone> RecentLog<T> {
     /// Drops the chunks that hold none of the latest `keep` entries.
     pub(crate) fn drop_old_chunks(&mut self, keep: u64) {
         // The oldest chunk can go if `keep` entries are left without it.
-        while self.end - self.first >= keep + CHUNK {
+        while self.end - self.first >= keep + CHUNK_ENTRIES {
             self.chunks.pop_front();
-            self.first += CHUNK;
+            self.first += CHUNK_ENTRIES;
         }
     }
 
@@ -57,15 +56,15 @@ impl<T: Clone> RecentLog<T> {
     /// The entry with this index, if it is still kept.
     pub(crate) fn get_mut(&mut self, index: u64) -> Option<&mut T> {
         let offset = index.checked_sub(self.first)?;
-        let chunk = self.chunks.get_mut((offset / CHUNK) as usize)?;
-        Arc::make_mut(chunk).get_mut((offset % CHUNK) as usize)
+        let chunk = self.chunks.get_mut((offset / CHUNK_ENTRIES) as usize)?;
+        Arc::make_mut(chunk).get_mut((offset % CHUNK_ENTRIES) as usize)
     }
 
     /// The entries from an index on, as far as they are still kept.
     pub(crate) fn since(&self, index: u64) -> impl Iterator<Item = &T> {
         let offset = index.saturating_sub(self.first);
-        let skipped_chunks = (offset / CHUNK) as usize;
-        let skipped_entries = (offset % CHUNK) as usize;
+        let skipped_chunks = (offset / CHUNK_ENTRIES) as usize;
+        let skipped_entries = (offset % CHUNK_ENTRIES) as usize;
         self.chunks.iter().skip(skipped_chunks).flat_map(|chunk| chunk.iter()).skip(skipped_entries)
     }
 }
@@ -79,7 +78,7 @@ mod tests {
         let mut recent = RecentLog::keeping(100);
         for index in 0..1_000_u64 {
             recent.push(index);
-            assert!(recent.end() - recent.first <= 100 + CHUNK);
+            assert!(recent.end() - recent.first <= 100 + CHUNK_ENTRIES);
             assert!(recent.end() < 100 || recent.end() - recent.first >= 100);
         }
         assert!(recent.since(900).copied().eq(900..1_000));

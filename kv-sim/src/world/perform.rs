@@ -192,7 +192,10 @@ impl World {
         operation: ClientOperation,
         choices: &Choices,
     ) {
-        if let Some(submission) = self.prepare_operation(client, None, node, operation, choices) {
+        let waiting_client = None;
+        if let Some(submission) =
+            self.prepare_operation(client, waiting_client, node, operation, choices)
+        {
             self.ask(submission);
         }
     }
@@ -201,25 +204,27 @@ impl World {
     fn ask_for_page(&mut self, node: u16, scan: Scan) {
         let request = scan_pages::request(scan);
         let exchange = Exchange::new(scan_pages::KIND, node, request, self.now());
-        let submission = self.listeners.clients.exchange(None, exchange);
-        self.ask_or_fail(None, submission);
+        let waiting_client = None;
+        let submission = self.listeners.clients.exchange(waiting_client, exchange);
+        let retry_as = None;
+        self.ask_or_fail(retry_as, submission);
     }
 
     /// Sends the request of an application that runs on the simulated cluster.
     fn ask_for_application(&mut self, node: u16, request: Request) {
-        // With `Client::Own`, the request is repeated while the cluster is unavailable, as on a server. A watcher
-        // gets `None`, because it decides by itself when to ask again.
-        let client = if application::is_of_watcher(&request) { None } else { Some(Client::Own) };
+        // A watcher decides by itself when to ask again.
+        let retry_as = if application::is_of_watcher(&request) { None } else { Some(Client::Own) };
         let submission =
             self.listeners.clients.begin_for_application(self.testbed.now(), node, request);
-        self.ask_or_fail(client, submission);
+        self.ask_or_fail(retry_as, submission);
     }
 
-    /// Sends a request if its node is up. Otherwise, the request fails at once.
-    fn ask_or_fail(&mut self, client: Option<Client>, submission: Submission) {
+    /// Sends a request if its node is up. Otherwise, the request fails at once. With `retry_as`, the request is sent as
+    /// a server sends it for that client, and so is repeated while the cluster is unavailable.
+    fn ask_or_fail(&mut self, retry_as: Option<Client>, submission: Submission) {
         let clients = &mut self.listeners.clients;
         if let Some(submission) = clients.unless_down(&mut self.testbed, submission) {
-            self.ask_as(client, submission);
+            self.ask_as(retry_as, submission);
         }
     }
 

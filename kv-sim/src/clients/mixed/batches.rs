@@ -36,7 +36,7 @@ impl Client for Batches {
         &[GET, SCAN, BATCH]
     }
 
-    fn next_request(&mut self, world: &Situation<'_>, rng: &mut Rng) -> ChosenRequest {
+    fn next_request(&mut self, situation: &Situation<'_>, rng: &mut Rng) -> ChosenRequest {
         let key_count = KEYS.len() as u64;
         let key_at = |position| key(KEYS[position as usize]);
         let first = rng.below(key_count);
@@ -50,7 +50,7 @@ impl Client for Batches {
             ),
             1 => {
                 let scan = StrongRequest::Scan {
-                    shard: shard(world.testbed),
+                    shard: shard(situation.testbed),
                     prefix: TAG.into(),
                     after: first.checked_sub(1).map(key_at),
                     limit: rng.between(1, 9) as u32,
@@ -59,9 +59,9 @@ impl Client for Batches {
                 ChosenRequest::Other(SCAN, strong(scan))
             }
             _ => {
-                let end = first + rng.between(1, 2);
-                let keys = (first..end).map(|position| key_at(position % key_count));
-                let operations = keys.map(|key| operation(key, world, rng)).collect();
+                let batch_keys = rng.between(1, 2);
+                let keys = (first..first + batch_keys).map(|position| key_at(position % key_count));
+                let operations = keys.map(|key| random_operation(key, situation, rng)).collect();
                 ChosenRequest::Other(
                     BATCH,
                     strong(StrongRequest::Write { operations, session: None }),
@@ -72,17 +72,17 @@ impl Client for Batches {
 }
 
 /// A random operation on a key. About half of them have a condition.
-fn operation(key: Bytes, world: &Situation<'_>, rng: &mut Rng) -> WriteOperation {
-    // This condition holds if nobody has changed the key since the last batch.
-    let unchanged = last_written(&key, world).map_or(Condition::Any, Condition::Revision);
+fn random_operation(key: Bytes, situation: &Situation<'_>, rng: &mut Rng) -> WriteOperation {
+    // This condition holds if nobody has changed the key since the last batch. Before any batch, it always holds.
+    let unchanged =
+        last_batch_revision(&key, situation).map_or(Condition::Any, Condition::Revision);
     let condition = if rng.below(2) == 0 {
         one_of(&[Condition::Absent, Condition::Present, unchanged], rng)
     } else {
         Condition::Any
     };
 
-    // The number of the exchange makes the value unique.
-    let value = format!("{}", world.exchanges.len()).into();
+    let value = format!("{}", situation.unique_number()).into();
     let action = match rng.below(6) {
         0 => Action::Delete,
         1 => Action::Check,
@@ -93,8 +93,8 @@ fn operation(key: Bytes, world: &Situation<'_>, rng: &mut Rng) -> WriteOperation
 }
 
 /// The revision of the last acknowledged batch with this key.
-fn last_written(key: &Bytes, world: &Situation<'_>) -> Option<Revision> {
-    world
+fn last_batch_revision(key: &Bytes, situation: &Situation<'_>) -> Option<Revision> {
+    situation
         .exchanges
         .iter()
         .rev()

@@ -29,8 +29,8 @@ const KIND: &str = "eventual: watch";
 #[derive(Clone, Debug, Default)]
 pub(super) struct Watcher {
     watch: Option<EventualWatch>,
-    /// Whether the watch has a position from which to continue.
-    has_begun: bool,
+    /// Whether the watch has a position, from which a later watch could continue.
+    has_position: bool,
     /// The requests that the watch has asked for. The first one is sent next, or has been sent and awaits its answer.
     requests: VecDeque<Pending>,
     /// The last answer, until the watch has been told about it.
@@ -57,27 +57,26 @@ impl Watcher {
 
         // The slots in which the watch wants to read a value. The client sends no such reads. Once the watch has
         // nothing else to do, the client answers them itself, as if the keys were absent.
-        let mut reads = VecDeque::new();
+        let mut value_reads = VecDeque::new();
         loop {
             match watch.poll(env)? {
                 // The watch wants to replace a request that is still in the queue. The new one differs only in how long
                 // it waits for changes, and no request waits here, so the old one stays.
-                Step::Ask(slot, ..) if self.requests.iter().any(|pending| pending.slot == slot) => {
-                }
+                Step::Ask(slot, ..) if is_queued(&self.requests, slot) => {}
                 // The watch wants either the changes of a member, or the value of a changed key.
                 Step::Ask(slot, request, _) => match *request {
                     Request::Eventual(EventualRequest::Watch(request)) => {
                         let request = WatchRequest { wait: Micros(0), ..request };
                         self.requests.push_back(Pending { slot, request });
                     }
-                    _ => reads.push_back(slot),
+                    _ => value_reads.push_back(slot),
                 },
                 Step::Cancel(slot) => self.requests.retain(|pending| pending.slot != slot),
                 // After its first report, the watch has a position. The check finds the changes themselves in the
                 // answers, so they are not needed here.
-                Step::Report(_) => self.has_begun = true,
+                Step::Report(_) => self.has_position = true,
                 Step::Wait(_) => {
-                    let Some(slot) = reads.pop_front() else { return Ok(()) };
+                    let Some(slot) = value_reads.pop_front() else { return Ok(()) };
                     watch.on_answer(env, slot, Ok(no_value()))?;
                 }
             }
@@ -86,13 +85,13 @@ impl Watcher {
 
     /// Opens a new watch. It continues at the position of the old one, unless that may have missed a change.
     fn reopen(&mut self, env: &Env<'_>, end: &End) {
-        let can_continue = self.has_begun && *end != End::Missed;
+        let can_continue = self.has_position && *end != End::Missed;
         let after = match &self.watch {
             Some(watch) if can_continue => Some(watch.position()),
             _ => None,
         };
         let watch = EventualWatch::open(env.layout, PREFIX.into(), after.as_deref()).ok();
-        *self = Self { watch, has_begun: can_continue, ..Self::default() };
+        *self = Self { watch, has_position: can_continue, ..Self::default() };
     }
 }
 
@@ -102,9 +101,9 @@ impl Client for Watcher {
     }
 
     /// A watch ends if its node cannot reach the others. So the client picks a ready node, as a load balancer would.
-    fn choose_node(&mut self, world: &Situation<'_>, rng: &mut Rng) -> Option<u16> {
-        let index = world.any_node(rng, |node| node.readiness().is_ok())?;
-        let node = world.testbed.node(index)?;
+    fn choose_node(&mut self, situation: &Situation<'_>, rng: &mut Rng) -> Option<u16> {
+        let index = situation.any_node(rng, |node| node.readiness().is_ok())?;
+        let node = situation.testbed.node(index)?;
         // The time is always 0, so that the watch never gives up on a slow member.
         let env = node.watch_env(Mono(0))?;
 
@@ -136,6 +135,10 @@ impl Client for Watcher {
     fn take_answer(&mut self, outcome: &Outcome) {
         self.answer = Some(outcome.clone().map_err(|_| Unavailable::MemberUnreachable.into()));
     }
+}
+
+fn is_queued(requests: &VecDeque<Pending>, slot: Slot) -> bool {
+    requests.iter().any(|pending| pending.slot == slot)
 }
 
 /// The reply to a read of an absent key.

@@ -21,6 +21,10 @@ use super::unique_keys::PREFIX;
 use crate::clients::client::{ChosenRequest, Client, Situation};
 use crate::clients::requests::Outcome;
 
+// The kinds under which the history lists the requests of a `Scanner`.
+const CAUSAL_SCAN: &str = "causal: scan";
+const EVENTUAL_SCAN: &str = "eventual: scan";
+
 /// The request for the page of a scan that begins at `start`.
 ///
 /// `eventual` uses only the key of a cursor: the page begins after that key, or at the very start if the key is empty.
@@ -86,10 +90,10 @@ impl Scanner {
 
 impl Client for Scanner {
     fn exchange_kinds(&self) -> &'static [&'static str] {
-        if self.keyspace == Keyspace::Causal { &["causal: scan"] } else { &["eventual: scan"] }
+        if self.keyspace == Keyspace::Causal { &[CAUSAL_SCAN] } else { &[EVENTUAL_SCAN] }
     }
 
-    fn next_request(&mut self, world: &Situation<'_>, rng: &mut Rng) -> ChosenRequest {
+    fn next_request(&mut self, situation: &Situation<'_>, rng: &mut Rng) -> ChosenRequest {
         // Continue the open scan, or begin a new one.
         let open = self.scan.get_or_insert_with(|| OpenScan {
             coverage: one_of(&[Coverage::Usual, Coverage::Complete], rng),
@@ -102,10 +106,10 @@ impl Client for Scanner {
             limit: rng.between(1, 40) as u32,
             coverage,
             // A complete scan asks all replicas that matter, so a quorum applies only to a usual one.
-            read_quorum: if coverage == Coverage::Usual { world.quorum() } else { None },
+            read_quorum: if coverage == Coverage::Usual { situation.quorum() } else { None },
             ..ScanRequest::default()
         };
-        let kind = self.exchange_kinds()[0];
+        let kind = if self.keyspace == Keyspace::Causal { CAUSAL_SCAN } else { EVENTUAL_SCAN };
         ChosenRequest::Other(kind, page_request(self.keyspace, start, scan))
     }
 

@@ -50,17 +50,17 @@ impl Client for SharedSession {
         KINDS
     }
 
-    fn next_request(&mut self, world: &Situation<'_>, rng: &mut Rng) -> ChosenRequest {
-        let layout = world.testbed.layout();
+    fn next_request(&mut self, situation: &Situation<'_>, rng: &mut Rng) -> ChosenRequest {
+        // Until the cluster has a layout, the client assumes a single shard.
+        let layout = situation.testbed.layout();
         let shards = layout.map_or(1, |layout| layout.shards.len());
-        let Some(used) = latest_session(world, shards) else {
+        let Some(used) = latest_session(situation, shards) else {
             let shard = layout.and_then(|layout| layout.shard_of(KEYS[0].as_bytes()));
             let shard = shard.unwrap_or(ShardId(0));
             return ChosenRequest::Other(OPEN, strong(StrongRequest::OpenSession { shard }));
         };
 
-        // No two requests find the same number of exchanges before them, so that number makes a unique value to write.
-        let unique = world.exchanges.len();
+        let unique = situation.unique_number();
 
         // A quarter of the requests repeat a recent write, a quarter reuse its number, and the others are new writes.
         // If the session has too few writes for the chosen one to exist, the request is a new write, too.
@@ -68,13 +68,13 @@ impl Client for SharedSession {
         match (rng.below(4), earlier) {
             (0, Some(earlier)) => ChosenRequest::Other(REPEATED, earlier.exchange.request.clone()),
             (1, Some(earlier)) => {
-                ChosenRequest::Other(REUSED, write(earlier.number.clone(), unique, rng))
+                ChosenRequest::Other(REUSED, random_write(earlier.number.clone(), unique, rng))
             }
             _ => {
                 let last = used.writes.iter().map(|write| write.number.seq).max().unwrap_or(0);
                 let acknowledged = last.saturating_sub(UNACKNOWLEDGED);
                 let number = SessionSeq { session: used.session, seq: last + 1, acknowledged };
-                ChosenRequest::Other(NEW, write(number, unique, rng))
+                ChosenRequest::Other(NEW, random_write(number, unique, rng))
             }
         }
     }
@@ -93,13 +93,13 @@ struct NumberedWrite<'a> {
 }
 
 /// The session that was opened last; `None` if there is none, or it has ended.
-fn latest_session<'a>(world: &Situation<'a>, shards: usize) -> Option<UsedSession<'a>> {
+fn latest_session<'a>(situation: &Situation<'a>, shards: usize) -> Option<UsedSession<'a>> {
     let mut writes: Vec<NumberedWrite<'a>> = Vec::new();
     // Go back in time, and collect the writes up to the answer that opened a session.
-    for exchange in world.exchanges.iter().rev().filter(|exchange| exchange.shares_session()) {
-        if let Ok(Reply::Strong(StrongReply::Session(name))) = exchange.outcome {
-            // A session has a name for each shard. Only the shard of the keys is used, so its name can fill all places.
-            let session = Session(vec![name; shards]);
+    for exchange in situation.exchanges.iter().rev().filter(|exchange| exchange.shares_session()) {
+        if let Ok(Reply::Strong(StrongReply::Session(id))) = exchange.outcome {
+            // A session has an id for each shard. Only the shard of the keys is used, so its id can fill all places.
+            let session = Session(vec![id; shards]);
             // Another client may have used the previous session while this one was being opened.
             writes.retain(|write| write.number.session == session);
 
@@ -118,10 +118,11 @@ fn latest_session<'a>(world: &Situation<'a>, shards: usize) -> Option<UsedSessio
 }
 
 /// A batch or a transaction that puts a value which contains `unique`.
-fn write(number: SessionSeq, unique: usize, rng: &mut Rng) -> Request {
+fn random_write(number: SessionSeq, unique: usize, rng: &mut Rng) -> Request {
     let key = Bytes::from(one_of(&KEYS, rng));
     let session = Some(number);
-    if rng.below(2) == 0 {
+    let is_batch = rng.below(2) == 0;
+    if is_batch {
         let condition = one_of(&[Condition::Any, Condition::Any, Condition::Absent], rng);
         let action = Action::Put { value: format!("{unique}").into(), ttl: None };
         let operations = vec![WriteOperation { key, condition, action }];

@@ -38,13 +38,13 @@ const CHANGES_MAX: u32 = 20;
 const WAIT: Micros = Micros::from_millis(400);
 const WAIT_LATENCIES: u64 = 8;
 
-/// The number by which a watch names its slots. It tells the shards apart, and these clients watch only one.
+/// A server watches several shards at once, and tells their slots apart by a number. These clients watch only one.
 const SLOT_NUMBER: u64 = 0;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Watcher {
     is_complete: bool,
-    watch: Option<OpenWatch>,
+    open: Option<OpenWatch>,
     /// The last answer, until the watch has been told about it.
     answer: Option<Outcome>,
     /// The latest revision that other clients had seen when this one sent its last request.
@@ -66,16 +66,16 @@ impl Watcher {
 
     /// Passes the last answer to the watch, and returns the watch with which to go on. `None` if a new one must begin.
     /// `subject` says what is watched.
-    fn resume_watch(&mut self, world: &Situation<'_>, subject: Subject) -> Option<ShardWatch> {
+    fn resume_watch(&mut self, situation: &Situation<'_>, subject: Subject) -> Option<ShardWatch> {
         let answer = self.answer.take()?;
         // The complete watcher has read all keys, and watches from that revision on.
         if let Ok(Reply::Strong(StrongReply::Outcome(read))) = &answer {
             return Some(ShardWatch::following(subject, read.revision));
         }
 
-        let OpenWatch { mut watch, slot } = self.watch.take()?;
+        let OpenWatch { mut watch, slot } = self.open.take()?;
         watch.set_wait(subject.wait);
-        match watch.on_answer(world.testbed.now(), &Settings::default(), slot, answer) {
+        match watch.on_answer(situation.testbed.now(), &Settings::default(), slot, answer) {
             Ok(_) => Some(watch),
             Err(End::Failed(RequestError::Conflict(Conflict::Compacted { .. }))) => None,
             // A watch opens with a request in its `Check` slot. If that fails, it has no position to continue from.
@@ -91,21 +91,21 @@ impl Client for Watcher {
         if self.is_complete { &[COMPLETE] } else { &[PLAIN] }
     }
 
-    fn next_request(&mut self, world: &Situation<'_>, _: &mut Rng) -> ChosenRequest {
-        let others = world.exchanges.iter().filter(|exchange| !exchange.is_of_strong_watcher());
+    fn next_request(&mut self, situation: &Situation<'_>, _: &mut Rng) -> ChosenRequest {
+        let others = situation.exchanges.iter().filter(|exchange| !exchange.is_of_strong_watcher());
         self.seen_by_others = others.rev().find_map(|exchange| exchange.revision());
 
         // All keys of the mixed clients begin with `TAG`, which puts them in one shard.
         let keys = KeyRange::of_prefix(TAG.as_bytes());
-        let latency = world.testbed.config().network.latency_max;
+        let latency = situation.testbed.config().network.latency_max;
         let wait = Micros(WAIT.0 + WAIT_LATENCIES * latency.0);
         let subject = Subject {
             previous: self.is_complete,
             limit: CHANGES_MAX,
-            ..Subject::new(shard(world.testbed), keys, wait)
+            ..Subject::new(shard(situation.testbed), keys, wait)
         };
 
-        let mut watch = match self.resume_watch(world, subject.clone()) {
+        let mut watch = match self.resume_watch(situation, subject.clone()) {
             Some(watch) => watch,
             // The complete watcher begins by reading all keys. `resume_watch` opens its watch after that read.
             None if self.is_complete => {
@@ -113,8 +113,12 @@ impl Client for Watcher {
                 let request = operations::strong(transact(read, Freshness::Stale));
                 return ChosenRequest::Other(COMPLETE, request);
             }
-            // The plain watcher begins at the present: after no given revision, and without a timeout of its own.
-            None => ShardWatch::open(subject, None, None),
+            // The plain watcher begins at the present.
+            None => {
+                let after_revision = None;
+                let timeout = None;
+                ShardWatch::open(subject, after_revision, timeout)
+            }
         };
 
         // Ask the watch for its next request.
@@ -123,8 +127,8 @@ impl Client for Watcher {
         let Some(Step::Ask(slot, request, _)) = steps.pop_front() else {
             unreachable!("each answer is followed by a request")
         };
-        self.watch = Some(OpenWatch { watch, slot });
-        let kind = self.exchange_kinds()[0];
+        self.open = Some(OpenWatch { watch, slot });
+        let kind = if self.is_complete { COMPLETE } else { PLAIN };
         ChosenRequest::Other(kind, *request)
     }
 
@@ -133,7 +137,7 @@ impl Client for Watcher {
         let Some(Ok(Reply::Strong(reply))) = &self.answer else { return false };
         // The watch has not been given the answer yet, so this is its position before the answer. In the comparisons
         // below, `None` is less than any revision.
-        let position = self.watch.as_ref().map(|open| open.watch.position());
+        let position = self.open.as_ref().map(|open| open.watch.position());
         let reached = match reply {
             StrongReply::Changes { upto, .. } => Some(*upto),
             StrongReply::Outcome(read) => Some(read.revision),

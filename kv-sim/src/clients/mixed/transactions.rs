@@ -73,10 +73,10 @@ impl Client for Transactions {
         &[RANGE, READING_TRANSACTION, COMPACT, GRANT, RENEW, REVOKE, TRANSACTION]
     }
 
-    fn next_request(&mut self, world: &Situation<'_>, rng: &mut Rng) -> ChosenRequest {
-        self.learn(world);
+    fn next_request(&mut self, situation: &Situation<'_>, rng: &mut Rng) -> ChosenRequest {
+        self.learn(situation);
 
-        let shard = shard(world.testbed);
+        let shard = shard(situation.testbed);
         let freshness = Freshness::Linearizable;
         let ask = |kind, request| ChosenRequest::Other(kind, strong(request));
         let lease = |id, action| StrongRequest::Lease { id, action, scope: Scope::ALL };
@@ -95,40 +95,41 @@ impl Client for Transactions {
                 ask(READING_TRANSACTION, transact(reads, freshness))
             }
             (4, _) => {
-                let revision = self.revision_to_compact(world, rng);
+                let revision = self.revision_to_compact(situation, rng);
                 ask(COMPACT, StrongRequest::Compact { shard, revision })
             }
             (5 | 6, _) => {
-                let action = LeaseAction::Grant(lease_ttl(world.testbed, rng));
-                ask(GRANT, lease(unused_lease(world, shard), action))
+                let action = LeaseAction::Grant(lease_ttl(situation.testbed, rng));
+                ask(GRANT, lease(unused_lease(situation, shard), action))
             }
             (7..10, Some(id)) => ask(RENEW, lease(id, LeaseAction::Renew)),
             (10, Some(id)) => ask(REVOKE, lease(id, LeaseAction::Revoke)),
-            (11 | 12, _) => signed(self.put_many(rng), world),
-            (13, _) => signed(delete_many(rng), world),
-            _ => signed(self.steps(&KEYS, DEPTH_MAX, rng), world),
+            (11 | 12, _) => signed(self.put_many(rng), situation),
+            (13, _) => signed(delete_many(rng), situation),
+            _ => signed(self.steps(&KEYS, DEPTH_MAX, rng), situation),
         }
     }
 }
 
 impl Transactions {
     /// Picks up the latest revision and the latest leases from the answers to all clients.
-    fn learn(&mut self, world: &Situation<'_>) {
-        if let Some(revision) = latest_successes(world).find_map(Exchange::revision) {
+    fn learn(&mut self, situation: &Situation<'_>) {
+        if let Some(revision) = latest_successes(situation).find_map(Exchange::revision) {
             self.reached = self.reached.max(revision);
         }
 
-        let granted = latest_successes(world).filter_map(|exchange| match exchange.strong()? {
-            StrongRequest::Lease { id, action: LeaseAction::Grant(_), .. } => Some(*id),
-            _ => None,
-        });
+        let granted =
+            latest_successes(situation).filter_map(|exchange| match exchange.strong()? {
+                StrongRequest::Lease { id, action: LeaseAction::Grant(_), .. } => Some(*id),
+                _ => None,
+            });
         self.leases = granted.take(LEASES_USED).collect();
     }
 
     /// A random recent revision, before which the shard is to forget its history.
-    fn revision_to_compact(&self, world: &Situation<'_>, rng: &mut Rng) -> Revision {
+    fn revision_to_compact(&self, situation: &Situation<'_>, rng: &mut Rng) -> Revision {
         // `COMPLETE` marks the exchanges of the watcher from which the check learns the shard's changes.
-        let watched = latest_successes(world)
+        let watched = latest_successes(situation)
             .filter(|exchange| exchange.kind == COMPLETE)
             .find_map(Exchange::revision);
 
@@ -256,15 +257,15 @@ impl Transactions {
 }
 
 /// The exchanges that have succeeded, latest first.
-fn latest_successes<'a>(world: &Situation<'a>) -> impl Iterator<Item = &'a Exchange> {
-    world.exchanges.iter().rev().map(Arc::as_ref).filter(|exchange| exchange.outcome.is_ok())
+fn latest_successes<'a>(situation: &Situation<'a>) -> impl Iterator<Item = &'a Exchange> {
+    situation.exchanges.iter().rev().map(Arc::as_ref).filter(|exchange| exchange.outcome.is_ok())
 }
 
 /// Adds the step that puts the number of the exchange under [`AUTHOR`]. That number is the count of earlier exchanges.
-fn signed(mut transaction: Transaction, world: &Situation<'_>) -> ChosenRequest {
+fn signed(mut transaction: Transaction, situation: &Situation<'_>) -> ChosenRequest {
     transaction.0.push(Step::Put {
         key: AUTHOR.into(),
-        value: Some(format!("{}", world.exchanges.len()).into()),
+        value: Some(format!("{}", situation.exchanges.len()).into()),
         lifetime: Lifetime::Unlimited,
         previous: Detail::Count,
     });
@@ -272,10 +273,10 @@ fn signed(mut transaction: Transaction, world: &Situation<'_>) -> ChosenRequest 
 }
 
 /// The id for a new lease in a shard. The store finds the shard of a lease as `id % shards`, so the id must fit that.
-fn unused_lease(world: &Situation<'_>, shard: ShardId) -> LeaseId {
-    let shards = world.testbed.layout().map_or(1, |layout| layout.shards.len() as u64);
+fn unused_lease(situation: &Situation<'_>, shard: ShardId) -> LeaseId {
+    let shards = situation.testbed.layout().map_or(1, |layout| layout.shards.len() as u64);
     // The number of exchanges grows with each request, so no two grants get the same id.
-    let unique = world.exchanges.len() as u64 + 1;
+    let unique = situation.exchanges.len() as u64 + 1;
     LeaseId(unique * shards + u64::from(shard.0))
 }
 

@@ -17,7 +17,7 @@ use kv_core::model::time::Micros;
 use kv_core::primitives::rng::Rng;
 
 use crate::clients::client::{ChosenRequest, Client, Situation};
-use crate::clients::operations::{quorums, request};
+use crate::clients::operations::{ClientState, quorums, request};
 use crate::clients::requests::Outcome;
 use crate::testbed::action::ClientOperation;
 
@@ -29,7 +29,11 @@ const VALUE: Bytes = Bytes::from_static(b"v");
 
 const KEYS_PER_BATCH: u32 = 3;
 
-// Two of the *kinds*: the names under which the history records this client's requests.
+// The *kinds*: the names under which the history records this client's requests.
+const CAUSAL_PUT: &str = "causal: put";
+const CAUSAL_DELETE: &str = "causal: delete";
+const EVENTUAL_PUT: &str = "eventual: put";
+const EVENTUAL_DELETE: &str = "eventual: delete";
 const EXPIRING_PUT: &str = "eventual: put with a lifetime";
 const BATCH: &str = "eventual: batch";
 
@@ -41,12 +45,17 @@ pub(super) struct Writer {
     /// The keys that were certainly put, and certainly not deleted. The keys of batches are never deleted.
     deletable: Vec<Bytes>,
     /// The put or delete whose answer the client waits for.
-    open: Option<ClientOperation>,
+    unanswered: Option<ClientOperation>,
 }
 
 impl Writer {
     pub(super) fn new(keyspace: Keyspace) -> Self {
-        Self { keyspace, context: CausalContext::default(), deletable: Vec::new(), open: None }
+        Self {
+            keyspace,
+            context: CausalContext::default(),
+            deletable: Vec::new(),
+            unanswered: None,
+        }
     }
 
     /// Builds the request for a put or a delete, and remembers the operation until it is answered.
@@ -56,32 +65,34 @@ impl Writer {
         operation: ClientOperation,
         options: QuorumOptions,
     ) -> ChosenRequest {
-        let eventual_context = None;
-        let session = None;
-        let request = request(&operation, options, eventual_context, session, Some(&self.context));
-        self.open = Some(operation);
+        let state = ClientState { causal_context: Some(&self.context), ..ClientState::default() };
+        let request = request(&operation, options, state);
+        self.unanswered = Some(operation);
         ChosenRequest::Other(kind, request)
     }
 }
 
 impl Client for Writer {
-    /// The kinds of a put and of a delete come first, in this order.
     fn exchange_kinds(&self) -> &'static [&'static str] {
         if self.keyspace == Keyspace::Causal {
-            return &["causal: put", "causal: delete"];
+            return &[CAUSAL_PUT, CAUSAL_DELETE];
         }
-        &["eventual: put", "eventual: delete", EXPIRING_PUT, BATCH]
+        &[EVENTUAL_PUT, EVENTUAL_DELETE, EXPIRING_PUT, BATCH]
     }
 
-    fn next_request(&mut self, world: &Situation<'_>, rng: &mut Rng) -> ChosenRequest {
-        let put_kind = self.exchange_kinds()[0];
-        let delete_kind = self.exchange_kinds()[1];
-        let options = quorums(world.quorum());
+    fn next_request(&mut self, situation: &Situation<'_>, rng: &mut Rng) -> ChosenRequest {
+        let (put_kind, delete_kind) = if self.keyspace == Keyspace::Causal {
+            (CAUSAL_PUT, CAUSAL_DELETE)
+        } else {
+            (EVENTUAL_PUT, EVENTUAL_DELETE)
+        };
+        let options = quorums(situation.quorum());
 
-        // Each exchange is one request of the run, so their number makes the tag unique. `}}` is the tag's `}`.
-        let new_key = |suffix| Bytes::from(format!("{PREFIX}{}}}{suffix}", world.exchanges.len()));
+        let tag = situation.unique_number();
+        let new_key = |suffix| Bytes::from(format!("{PREFIX}{tag}}}{suffix}"));
         let put = ClientOperation::put(self.keyspace, new_key(0), VALUE);
 
+        // A delete, an expiring put and a batch each have one chance in five. All other requests are plain puts.
         match (rng.below(5), self.keyspace) {
             (0, _) if !self.deletable.is_empty() => {
                 // `draw` also removes the key from the list.
@@ -107,8 +118,8 @@ impl Client for Writer {
             self.context.clone_from(&reply.context);
         }
 
-        // A batch leaves no open operation.
-        let Some(operation) = self.open.take() else { return };
+        // A batch is not remembered as an operation.
+        let Some(operation) = self.unanswered.take() else { return };
         let is_put = operation.value().is_some();
         let certainly_exists = match outcome {
             Ok(_) => is_put,

@@ -3,7 +3,8 @@
 //!
 //! Most drills make all links *narrow*, and let one client send a *flood* of large requests. Some of those are refused,
 //! but enough must be served. Meanwhile, small writes of other clients and the renewals of a lease must not suffer.
-//! Bandwidth is given in bytes per request timeout, because that timeout is longer in a slow network.
+//! Bandwidth is given in bytes per request timeout, because that timeout is longer in a slow network. Sending a request
+//! returns the number of its *exchange*, by which a drill later asks for the outcome.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -26,7 +27,7 @@ use crate::clients::mixed::one_of;
 use crate::testbed::action::Action;
 
 /// What a narrow link carries in one request timeout, in bytes. With the default timeout, that is 5 Mbit/s.
-const NARROW: u64 = 1_250_000;
+const NARROW_BYTES_PER_TIMEOUT: u64 = 1_250_000;
 
 /// The bandwidth that stands for no limit.
 const UNLIMITED: u64 = 0;
@@ -44,19 +45,20 @@ const OPEN_BYTES: usize = 4 << 20;
 #[derive(Clone, Copy)]
 struct Flood {
     node: u16,
-    /// The size of each value.
-    bytes: usize,
+    value_bytes: usize,
     /// The request timeout of the cluster.
     timeout: Micros,
 }
 
 /// A single client keeps 4 MiB of writes open at a node.
 pub(super) fn flood(cluster: &mut Cluster, keyspace: Keyspace) -> Verdict {
-    let timeout = prepare(cluster, NARROW)?;
+    let timeout = prepare(cluster, NARROW_BYTES_PER_TIMEOUT)?;
     let node = cluster.any_node();
     let bytes = one_of(&[16 << 10, 128 << 10], &mut cluster.rng);
     let value = cluster.random_value(bytes);
-    run_flood(cluster, Flood { node, bytes, timeout }, |key| put(keyspace, key, value.clone()))
+    run_flood(cluster, Flood { node, value_bytes: bytes, timeout }, |key| {
+        put(keyspace, key, value.clone())
+    })
 }
 
 /// Like [`flood`], but with reads, if possible at a node that must fetch the value.
@@ -78,27 +80,24 @@ pub(super) fn flood_of_reads(cluster: &mut Cluster) -> Verdict {
     let has_value = |node: &u16| holders.contains(&cluster.world.node_id(*node));
     // `false` sorts first, so this prefers a node without the value.
     let node = cluster.running().into_iter().min_by_key(has_value).ok_or("no node runs")?;
-    let timeout = limit_links(cluster, NARROW)?;
-    run_flood(cluster, Flood { node, bytes, timeout }, |_| get(keyspace, large.clone()))
+    let timeout = limit_links(cluster, NARROW_BYTES_PER_TIMEOUT)?;
+    run_flood(cluster, Flood { node, value_bytes: bytes, timeout }, |_| {
+        get(keyspace, large.clone())
+    })
 }
 
 /// Floods a node with requests. Meanwhile, a lease is renewed and small values are written, there and at other nodes.
 fn run_flood(cluster: &mut Cluster, flood: Flood, request: impl Fn(Bytes) -> Request) -> Verdict {
-    let Flood { node, bytes, timeout } = flood;
-    let leaders = |cluster: &Cluster| {
-        Vec::from_iter(
-            (0..cluster.setup.shards).map(|shard| cluster.leader(ShardId(shard).group())),
-        )
-    };
-    let first_leaders = leaders(cluster);
+    let Flood { node, value_bytes: bytes, timeout } = flood;
+    let first_leaders = shard_leaders(cluster);
 
     let mut keys = (0..).map(key);
     let mut large_requests = Vec::new();
     let mut small_requests = Vec::new();
     for step in 0..FLOOD_TIMEOUTS * STEPS_PER_TIMEOUT {
-        // The flooding user replaces each request that has ended. `send_as` returns a number for each request, by which
-        // the drill later asks for its outcome.
-        let open = large_requests.iter().filter(|number| cluster.is_unanswered(**number)).count();
+        // The flooding user replaces each request that has ended.
+        let open =
+            large_requests.iter().filter(|exchange| cluster.is_unanswered(**exchange)).count();
         for key in keys.by_ref().take(OPEN_BYTES / bytes - open) {
             large_requests.push(cluster.send_as("flood", node, request(key)));
         }
@@ -120,41 +119,45 @@ fn run_flood(cluster: &mut Cluster, flood: Flood, request: impl Fn(Bytes) -> Req
 
     // Each request of the flood is either refused as busy, or served.
     let mut served = 0;
-    for number in large_requests {
-        let outcome = cluster.await_outcome(number)?;
+    for exchange in large_requests {
+        let outcome = cluster.await_outcome(exchange)?;
         // A node admits reads by the speed of the replica that serves them. After a change of leader, a slower replica
         // may have to serve them, and they may fail.
         let is_excused =
             matches!(outcome, Err(RequestError::Unavailable(Unavailable::NoMajority { .. })))
-                && cluster.exchange(number).request.reads_keys()
-                && leaders(cluster) != first_leaders;
+                && cluster.exchange(exchange).request.reads_keys()
+                && shard_leaders(cluster) != first_leaders;
         if outcome != Err(RequestError::Busy) && !is_excused {
-            require_success(cluster, number)?;
+            require_success(cluster, exchange)?;
             served += bytes as u64;
         }
     }
-    for number in small_requests {
-        require_success(cluster, number)?;
+    for exchange in small_requests {
+        require_success(cluster, exchange)?;
     }
 
-    let least = flood.least_served(cluster);
-    require!(least <= served, "only {served} bytes were served, not {least}");
+    let served_min = flood.least_served(cluster);
+    require!(served_min <= served, "only {served} bytes were served, not {served_min}");
     Ok(())
+}
+
+fn shard_leaders(cluster: &Cluster) -> Vec<Verdict<u16>> {
+    (0..cluster.setup.shards).map(|shard| cluster.leader(ShardId(shard).group())).collect()
 }
 
 impl Flood {
     /// How many bytes of the flood must be served: usually a third of what a link carries.
     fn least_served(self, cluster: &Cluster) -> u64 {
-        let bytes = self.bytes as u64;
+        let bytes = self.value_bytes as u64;
         // The time for one value is estimated as twice the time that its bytes take on a narrow link, plus two round
         // trips.
-        let transfer_ms = 2 * bytes * self.timeout.as_millis() / NARROW;
+        let transfer_ms = 2 * bytes * self.timeout.as_millis() / NARROW_BYTES_PER_TIMEOUT;
         let time_of_one = cluster.millis(transfer_ms).plus_latencies(4);
 
         // If a value has over 64 KiB and takes more than a quarter of the timeout, a node admits only one at a time.
         // The drill then demands only two such values per timeout.
         let is_admitted_alone = bytes > 64 << 10 && time_of_one.0 > self.timeout.0 / 4;
-        let per_timeout = if is_admitted_alone { 2 * bytes } else { NARROW / 3 };
+        let per_timeout = if is_admitted_alone { 2 * bytes } else { NARROW_BYTES_PER_TIMEOUT / 3 };
         FLOOD_TIMEOUTS * per_timeout
     }
 }
@@ -172,8 +175,11 @@ pub(super) fn renewal_behind_value(cluster: &mut Cluster) -> Verdict {
     let node = follower.ok_or("the shard has no follower")?;
 
     let key = (0..).map(key).find(|key| layout.shard_of(key) == Some(ShardId(0)));
-    let mut write =
-        put(Keyspace::Strong, key.unwrap_or_default(), cluster.random_value(BYTES as usize));
+    let mut write = put(
+        Keyspace::Strong,
+        key.expect("the keys are endless"),
+        cluster.random_value(BYTES as usize),
+    );
     if let Some(write_timeout) = write.timeout_mut() {
         *write_timeout = Some(Micros(10 * timeout.0));
     }
@@ -200,7 +206,7 @@ pub(super) fn burst(cluster: &mut Cluster) -> Verdict {
 
     let write = |key| cluster.send_as("burst", node, put(keyspace, key, value.clone()));
     let sent: Vec<u64> = (0..count).map(key).map(write).collect();
-    sent.into_iter().try_for_each(|number| require_success(cluster, number))
+    sent.into_iter().try_for_each(|exchange| require_success(cluster, exchange))
 }
 
 /// Gives the nodes room for large values, grants the lease, and limits the links. Returns the request timeout.
@@ -237,8 +243,8 @@ fn lease_request(cluster: &Cluster, action: LeaseAction) -> Request {
     strong(StrongRequest::Lease { id, action, scope: Scope::ALL })
 }
 
-fn require_success(cluster: &mut Cluster, number: u64) -> Verdict {
-    let outcome = cluster.await_outcome(number)?;
-    let Exchange { node, request, .. } = cluster.exchange(number);
+fn require_success(cluster: &mut Cluster, exchange: u64) -> Verdict {
+    let outcome = cluster.await_outcome(exchange)?;
+    let Exchange { node, request, .. } = cluster.exchange(exchange);
     outcome.map(drop).map_err(|error| describe_failure(*node, request, &error))
 }

@@ -15,6 +15,7 @@ use super::recovery::recover;
 use crate::testbed::action::Action;
 
 /// All advice that a node gives, as one text. A node that is not a member says instead why it is not ready.
+/// The text is empty if the node is down or has nothing to say.
 pub(super) fn given_by(cluster: &Cluster, node: u16) -> String {
     if let Some(diagnosis) = cluster.world.diagnosis(node) {
         return diagnosis.findings.into_iter().map(|finding| finding.advice).collect();
@@ -80,7 +81,8 @@ fn recover_lost_shards(cluster: &mut Cluster, node: u16) -> Verdict {
 
 /// Stops a node, runs `kv recover` on it, and starts it again. The nodes that were running stay members.
 pub(super) fn recover_at(cluster: &mut Cluster, node: u16) -> Verdict {
-    let keep = cluster.running().into_iter().map(|node| cluster.world.node_id(node)).collect();
+    let staying_members =
+        cluster.running().into_iter().map(|node| cluster.world.node_id(node)).collect();
     cluster.act(Action::Crash { node })?;
-    recover(cluster, node, &keep)
+    recover(cluster, node, &staying_members)
 }

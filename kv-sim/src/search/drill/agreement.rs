@@ -32,6 +32,7 @@ use super::cluster::Cluster;
 use super::keyspace::{ValueBytes, get, key, new_role, put, strong};
 use super::recovery::{SHARD, keys_of_shard, require_service, voters_of};
 use super::{Verdict, require};
+use crate::clients::mixed::one_of;
 use crate::testbed::action::Action;
 
 /// A single replica of a shard, which may be the leader, has a key that nobody wrote.
@@ -40,8 +41,8 @@ pub(super) fn wrong_replica(cluster: &mut Cluster) -> Verdict {
     cluster.wait_until_settled()?;
 
     let voters = voters_of(cluster, SHARD.group())?;
-    let node = voters[cluster.rng.below(voters.len() as u64) as usize];
-    falsify(cluster, node, SHARD.group())?;
+    let node = one_of(&voters, &mut cluster.rng);
+    restart_with_false_data(cluster, node, SHARD.group())?;
     // In half of the runs, the wrong replica becomes the leader. The majority must prevail against it too.
     if cluster.rng.below(2) == 0 {
         let to = cluster.world.node_id(node);
@@ -66,7 +67,7 @@ pub(super) fn wrong_replica(cluster: &mut Cluster) -> Verdict {
 /// A single member, with or without a vote, has a role that nobody created.
 pub(super) fn wrong_layout(cluster: &mut Cluster) -> Verdict {
     let node = cluster.any_node();
-    falsify(cluster, node, METADATA)?;
+    restart_with_false_data(cluster, node, METADATA)?;
     cluster.wait_until(
         cluster.millis(45_000).plus_latencies(100),
         "the layout is rebuilt",
@@ -82,7 +83,7 @@ pub(super) fn no_majority(cluster: &mut Cluster) -> Verdict {
     cluster.put_keys(Keyspace::Strong, 0..20, ValueBytes(100))?;
     cluster.wait_until_settled()?;
 
-    let group = [SHARD.group(), METADATA][cluster.rng.below(2) as usize];
+    let group = one_of(&[SHARD.group(), METADATA], &mut cluster.rng);
     let voters = voters_of(cluster, group)?;
     let (&chosen, others) = voters.split_first().ok_or("the group has no voters")?;
     // `trust` is the operator's choice: the replica of the node that gets this request counts as the right one.
@@ -94,40 +95,12 @@ pub(super) fn no_majority(cluster: &mut Cluster) -> Verdict {
     let nodes = cluster.running();
     cluster.crash_each(&nodes)?;
     for (variant, &node) in (1..).zip(others) {
-        write_falsely(cluster, node, group, variant)?;
+        write_false_data(cluster, node, group, variant)?;
     }
     cluster.start_each(&nodes)?;
 
-    // The group stops, stays stopped, and the status says why.
-    let is_disputed = |cluster: &Cluster| {
-        voters.iter().all(|node| agreement(cluster, *node, group) == Agreement::Disputed)
-    };
-    cluster.wait_until(
-        cluster.millis(45_000).plus_latencies(100),
-        "the group has stopped",
-        is_disputed,
-    )?;
-    cluster.crash_and_restart(chosen)?;
-    require!(is_disputed(cluster), "a restart ends the dispute");
-    cluster.run_for(cluster.millis(10_000).plus_latencies(40));
-    require!(is_disputed(cluster), "the dispute ends without an operator");
-    let diagnosis = cluster.world.diagnosis(chosen).ok_or("there is no diagnosis")?;
-    let first = diagnosis.findings.first().map(|finding| finding.problem);
-    require!(first == Some(Problem::ReplicasDisagree), "the status is: {}", diagnosis.headline);
-
-    // Requests that need the group are refused, while others are served.
-    let request = match ShardId::of_group(group) {
-        Some(_) => get(Keyspace::Strong, false_key(cluster)?),
-        None => new_role("new"),
-    };
-    // For a shard, every node must name the dispute. For the metadata group, only its voters must.
-    let must_name_dispute = |node: &u16| group != METADATA || voters.contains(node);
-    for node in nodes.into_iter().filter(must_name_dispute) {
-        let outcome = cluster.call(node, request.clone())?;
-        let expected = Err(RequestError::from(Unavailable::Disputed { group }));
-        require!(outcome == expected, "n{} answers with {outcome:?}", node + 1);
-    }
-    cluster.call_with_retries(&put(Keyspace::Eventual, key(0), Bytes::new()))?;
+    require_lasting_dispute(cluster, group, &voters, chosen)?;
+    require_only_group_refuses(cluster, group, &voters, &nodes)?;
 
     // Only a voter can be chosen, and the others are then rebuilt from it.
     for node in cluster.running().into_iter().filter(|node| !voters.contains(node)) {
@@ -150,28 +123,76 @@ pub(super) fn no_majority(cluster: &mut Cluster) -> Verdict {
     require_service(cluster)
 }
 
-/// What a node knows of how its replica of a group compares with the other replicas.
+/// Requires that a group stops, stays stopped even if the voter `observer` restarts, and that its status says why.
+fn require_lasting_dispute(
+    cluster: &mut Cluster,
+    group: GroupId,
+    voters: &[u16],
+    observer: u16,
+) -> Verdict {
+    let is_disputed = |cluster: &Cluster| {
+        voters.iter().all(|node| agreement(cluster, *node, group) == Agreement::Disputed)
+    };
+    cluster.wait_until(
+        cluster.millis(45_000).plus_latencies(100),
+        "the group has stopped",
+        is_disputed,
+    )?;
+    cluster.crash_and_restart(observer)?;
+    require!(is_disputed(cluster), "a restart ends the dispute");
+    cluster.run_for(cluster.millis(10_000).plus_latencies(40));
+    require!(is_disputed(cluster), "the dispute ends without an operator");
+    let diagnosis = cluster.world.diagnosis(observer).ok_or("there is no diagnosis")?;
+    let first = diagnosis.findings.first().map(|finding| finding.problem);
+    require!(first == Some(Problem::ReplicasDisagree), "the status is: {}", diagnosis.headline);
+    Ok(())
+}
+
+/// Requires that the requests which need a disputed group are refused, while others are served.
+fn require_only_group_refuses(
+    cluster: &mut Cluster,
+    group: GroupId,
+    voters: &[u16],
+    nodes: &[u16],
+) -> Verdict {
+    let request = match ShardId::of_group(group) {
+        Some(_) => get(Keyspace::Strong, false_key(cluster)?),
+        None => new_role("new"),
+    };
+    // For a shard, every node must name the dispute. For the metadata group, only its voters must.
+    let must_name_dispute = |node: &u16| group != METADATA || voters.contains(node);
+    for node in nodes.iter().copied().filter(must_name_dispute) {
+        let outcome = cluster.call(node, request.clone())?;
+        let expected = Err(RequestError::from(Unavailable::Disputed { group }));
+        require!(outcome == expected, "n{} answers with {outcome:?}", node + 1);
+    }
+    cluster.call_with_retries(&put(Keyspace::Eventual, key(0), Bytes::new()))?;
+    Ok(())
+}
+
+/// What a node knows of how its replica of a group compares with the other replicas. Without a known
+/// disagreement, the replica counts as agreeing.
 fn agreement(cluster: &Cluster, node: u16, group: GroupId) -> Agreement {
     let view = cluster.world.view(node);
     view.and_then(|view| view.disagreements.get(&group).copied()).unwrap_or_default()
 }
 
-/// The key that [`write_falsely`] adds to the shard.
+/// The key that [`write_false_data`] adds to the shard.
 fn false_key(cluster: &Cluster) -> Verdict<Bytes> {
     Ok(keys_of_shard(cluster)?.next().ok_or("the shard has no keys")?)
 }
 
 /// Restarts a node with false data in its replica of a group.
-fn falsify(cluster: &mut Cluster, node: u16, group: GroupId) -> Verdict {
+fn restart_with_false_data(cluster: &mut Cluster, node: u16, group: GroupId) -> Verdict {
     let variant = 1;
     cluster.act(Action::Crash { node })?;
-    write_falsely(cluster, node, group, variant)?;
+    write_false_data(cluster, node, group, variant)?;
     cluster.act(Action::Restart { node })
 }
 
 /// Adds a key to a shard, or a role to the metadata group, in the store of a stopped node. The checksums stay valid.
 /// Each `variant` gives different data.
-fn write_falsely(cluster: &mut Cluster, node: u16, group: GroupId, variant: u8) -> Verdict {
+fn write_false_data(cluster: &mut Cluster, node: u16, group: GroupId, variant: u8) -> Verdict {
     // Usually, a drill fails if any node reports that replicas differ. Here, such an alarm is the right reaction.
     cluster.world.monitor_mut().expect_alarms();
 
@@ -189,7 +210,7 @@ fn write_falsely(cluster: &mut Cluster, node: u16, group: GroupId, variant: u8) 
         // The stored form of a record: its tag 142, written and created at revision 2, version 1, no expiry (0), and a
         // value of one byte, which is `variant`.
         let record = [142, 2, 2, 1, 0, 1, variant];
-        batch.put(data_key(shard, &keys.next().unwrap_or_default()), record);
+        batch.put(data_key(shard, &keys.next().expect("the keys are endless")), record);
     } else {
         Arc::make_mut(&mut layout.auth).roles.insert(format!("false-{variant}"), Vec::new());
         batch.put_record(LAYOUT, &layout);

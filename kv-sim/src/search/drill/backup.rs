@@ -30,6 +30,7 @@ use super::{Verdict, require};
 use crate::testbed::action::Action;
 
 const KEYS: u64 = 24;
+const KEYS_CHANGED_PER_SHARD: usize = 2;
 
 /// A key with a value and a concurrent delete. A backup that saved only the values would lose the delete.
 const CONTESTED: Bytes = Bytes::from_static(b"contested");
@@ -48,7 +49,7 @@ pub(super) fn restore(cluster: &mut Cluster) -> Verdict {
     let revisions: Vec<_> =
         values.keys().map(|key| revision_of(cluster, key)).collect::<Result<_, _>>()?;
     let first_values = values.clone();
-    let saved = save(cluster, values)?;
+    let saved = make_backup(cluster, values)?;
     // A pin that nobody reads expires after 60 seconds, so even those of abandoned attempts must be gone by then.
     cluster.wait_until(
         cluster.millis(70_000).plus_latencies(20),
@@ -128,7 +129,7 @@ struct Saved {
 
 /// Makes a backup through random nodes. A backup pins the state of each shard before it reads it. Right after that, the
 /// drill changes keys of the shard, and the backup must not show these changes.
-fn save(cluster: &mut Cluster, values: Values) -> Verdict<Saved> {
+fn make_backup(cluster: &mut Cluster, values: Values) -> Verdict<Saved> {
     let layout = cluster.layout()?;
     let settings = cluster.world.view(FIRST_NODE).ok_or("the first node is down")?.choices;
     // The first page describes the cluster. `next` is the position at which the backup continues.
@@ -189,7 +190,7 @@ fn change_pinned_shard(
     current: &mut Values,
     saved: &mut Saved,
 ) -> Verdict {
-    let contains = |key: &[u8]| match part {
+    let is_in_shard = |key: &[u8]| match part {
         Part::Strong(shard) => layout.shard_of(key) == Some(shard),
         // A shard of `causal` is named by its first partition.
         Part::Causal(first) => {
@@ -199,12 +200,14 @@ fn change_pinned_shard(
     };
     let (keyspace, pinned) = match part {
         Part::Strong(_) => (Keyspace::Strong, &mut saved.strong),
-        _ => (Keyspace::Causal, &mut saved.causal),
+        // For `eventual`, no key is in the shard, so the choice does not matter.
+        Part::Causal(_) | Part::Eventual => (Keyspace::Causal, &mut saved.causal),
     };
 
-    for (number, (key, value)) in current.iter_mut().filter(|(key, _)| contains(key)).enumerate() {
+    for (number, (key, value)) in current.iter_mut().filter(|(key, _)| is_in_shard(key)).enumerate()
+    {
         pinned.insert(key.clone(), value.clone());
-        if number < 2 {
+        if number < KEYS_CHANGED_PER_SHARD {
             *value = format!("changed at {}", cluster.world.now().0).into();
             cluster.call_with_retries(&put(keyspace, key.clone(), value.clone()))?;
         }

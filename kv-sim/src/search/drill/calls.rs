@@ -1,8 +1,8 @@
 //! How a drill sends requests to its cluster, and waits for their outcomes.
 //!
-//! A `send` method returns the number of its request, with which a drill can later wait for the outcome. A `call`
-//! method waits at once. Nodes are named by their index, so node 0 is `n1` in messages. The outer error of a
-//! `Verdict<Outcome>` fails the drill, while the inner one is the node's answer.
+//! Each request is recorded with its outcome as a numbered *exchange*. A `send` method returns that number, with which
+//! a drill can later wait for the outcome. A `call` method waits at once. The outer error of a `Verdict<Outcome>` fails
+//! the drill, while the inner one is the node's answer. Nodes are named by their index, so node 0 is `n1` in messages.
 
 use alloc::format;
 use alloc::string::String;
@@ -39,16 +39,14 @@ impl Cluster {
         Ok(match client.next_request(&situation, &mut self.rng) {
             ChosenRequest::Operation(operation) => self.send(node, request(&operation)),
             ChosenRequest::OfUser(..) => {
-                // `await_outcome` finds an answer among the *exchanges*, the recorded requests with their answers.
-                // The requests of users are not recorded there.
+                // Such a request is not recorded as an exchange, so `await_outcome` could not find its answer.
                 return Err("the requests of users are no exchanges".into());
             }
             ChosenRequest::Other(kind, request) => self.record_and_send(None, kind, node, request),
         })
     }
 
-    /// Sends a request, and records it as an *exchange*, which will also get the answer. `kind` tells the checkers what
-    /// sort of client has asked. Returns the number of the exchange.
+    /// Sends a request, and returns its number. `kind` tells the checkers what sort of client has asked.
     fn record_and_send(
         &mut self,
         user: Option<&str>,
@@ -57,9 +55,11 @@ impl Cluster {
         request: Request,
     ) -> u64 {
         let exchange = Exchange::new(kind, node, request, self.world.now());
-        // With `None`, no simulated client is given the answer. The drill reads it from the exchange.
-        let call = self.world.clients_mut().exchange(None, exchange);
-        self.world.ask_as(user.map(|name| admission::Client::User(name.into())), call);
+        // The drill reads the answer from the exchange.
+        let waiting_client = None;
+        let submission = self.world.clients_mut().exchange(waiting_client, exchange);
+        let sender = user.map(|name| admission::Client::User(name.into()));
+        self.world.ask_as(sender, submission);
 
         // The number of an exchange is its place in the list, and this exchange is the last one.
         self.world.clients().exchanges().len() as u64 - 1
@@ -119,15 +119,15 @@ impl Cluster {
         self.retry_until_ok(request, |_| node)
     }
 
-    /// Repeats a request until it succeeds, for a minute or more. `choose` picks the node for each attempt.
+    /// Repeats a request until it succeeds, for a minute or more.
     fn retry_until_ok(
         &mut self,
         request: &Request,
-        choose: impl Fn(&mut Self) -> u16,
+        choose_node: impl Fn(&mut Self) -> u16,
     ) -> Verdict<Reply> {
         let limit = self.world.now() + self.millis(60_000).plus_latencies(200);
         loop {
-            let node = choose(self);
+            let node = choose_node(self);
             match self.call(node, request.clone())? {
                 Ok(reply) => return Ok(reply),
                 Err(_) if self.world.now() < limit => {}

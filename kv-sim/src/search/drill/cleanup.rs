@@ -19,29 +19,31 @@ use kv_core::storage::disk::memory::MemoryDisk;
 use super::cluster::Cluster;
 use super::keyspace::{KEYSPACES, ValueBytes, delete, key, put, strong};
 use super::{Verdict, require};
+use crate::clients::mixed::one_of;
 use crate::testbed::action::Action;
 
-/// How long the nodes may take to free the space.
-const LIMIT: Micros = Micros::from_millis(90_000);
+const CLEANUP_TIME_MAX: Micros = Micros::from_millis(90_000);
 
 /// All keys of a keyspace are deleted. Four fifths of their space must be free again once the history has gone.
 pub(super) fn mass_delete(cluster: &mut Cluster) -> Verdict {
-    let keyspace = KEYSPACES[cluster.rng.below(3) as usize];
-    let keys = 50 * u64::from(cluster.setup.nodes);
-    let empty = used_bytes(cluster);
+    let keyspace = one_of(&KEYSPACES, &mut cluster.rng);
+    let key_count = 50 * u64::from(cluster.setup.nodes);
+    let used_before = used_bytes(cluster);
     cluster.change_setting(Setting::HistoryMs, 1_000)?;
-    cluster.put_keys(keyspace, 0..keys, ValueBytes(8_000))?;
-    let filled = used_bytes(cluster);
+    cluster.put_keys(keyspace, 0..key_count, ValueBytes(8_000))?;
+    let used_at_peak = used_bytes(cluster);
 
-    cluster.delete_keys(keyspace, 0..keys)?;
+    cluster.delete_keys(keyspace, 0..key_count)?;
     let what = format!("80 % of the space in {keyspace:?} is free again");
-    cluster.wait_until(LIMIT, &what, |cluster| is_mostly_free(cluster, empty, filled))
+    cluster.wait_until(CLEANUP_TIME_MAX, &what, |cluster| {
+        is_mostly_free(cluster, used_before, used_at_peak)
+    })
 }
 
 /// Strong keys are overwritten again and again. The space of their history must be free again after it has been
 /// compacted: on request, because of its age, or because of its size.
 pub(super) fn history(cluster: &mut Cluster) -> Verdict {
-    let empty = used_bytes(cluster);
+    let used_before = used_bytes(cluster);
     for _ in 0..40 {
         cluster.put_keys(
             Keyspace::Strong,
@@ -49,51 +51,41 @@ pub(super) fn history(cluster: &mut Cluster) -> Verdict {
             ValueBytes(8_000),
         )?;
     }
-    let filled = used_bytes(cluster);
+    let used_at_peak = used_bytes(cluster);
 
     match cluster.rng.below(3) {
         0 => cluster.change_setting(Setting::HistoryMs, 1_000)?,
         1 => cluster.change_setting(Setting::HistoryBytes, 1 << 10)?,
-        _ => {
-            // Each shard skips to a revision beyond all writes, and then discards the history before that revision.
-            for shard in (0..cluster.layout()?.shards.len() as u32).map(ShardId) {
-                let node = cluster.any_node();
-                let revision = Revision(1_000_000);
-                cluster
-                    .call_expecting_ok(node, strong(StrongRequest::Advance { shard, revision }))?;
-                cluster
-                    .call_expecting_ok(node, strong(StrongRequest::Compact { shard, revision }))?;
-            }
-        }
+        _ => compact_all_shards(cluster)?,
     }
 
-    cluster.wait_until(LIMIT, "80 % of the space is free again", |cluster| {
-        is_mostly_free(cluster, empty, filled)
+    cluster.wait_until(CLEANUP_TIME_MAX, "80 % of the space is free again", |cluster| {
+        is_mostly_free(cluster, used_before, used_at_peak)
     })
+}
+
+/// Makes each shard skip to a revision beyond all writes, and then discard the history before that revision.
+fn compact_all_shards(cluster: &mut Cluster) -> Verdict {
+    let revision = Revision(1_000_000);
+    for shard in (0..cluster.layout()?.shards.len() as u32).map(ShardId) {
+        let node = cluster.any_node();
+        cluster.call_expecting_ok(node, strong(StrongRequest::Advance { shard, revision }))?;
+        cluster.call_expecting_ok(node, strong(StrongRequest::Compact { shard, revision }))?;
+    }
+    Ok(())
 }
 
 /// Clients write until the disks are full. Deletes must succeed and free every disk, and then writes
 /// must succeed again.
 pub(super) fn full_disks(cluster: &mut Cluster) -> Verdict {
-    let keyspace = KEYSPACES[cluster.rng.below(3) as usize];
+    let keyspace = one_of(&KEYSPACES, &mut cluster.rng);
     for node in cluster.running() {
         // `Fill` leaves the disk only `free` more bytes.
         cluster.act(Action::Fill { node, free: 500_000 })?;
     }
 
-    // The count includes the write that fails, so its key is deleted too.
-    let mut keys = 0;
-    loop {
-        let node = cluster.any_node();
-        let write = put(keyspace, key(keys), cluster.random_value(4_000));
-        keys += 1;
-        if cluster.call(node, write)?.is_err() {
-            break;
-        }
-        require!(keys < 10_000, "the disks never get full");
-    }
-
-    for number in 0..keys {
+    let key_count = write_until_refused(cluster, keyspace)?;
+    for number in 0..key_count {
         // A full disk has little room for deletes between two flushes, so a client may have to wait for the next.
         repeat_while_full(cluster, &delete(keyspace, key(number)))?;
     }
@@ -107,40 +99,55 @@ pub(super) fn full_disks(cluster: &mut Cluster) -> Verdict {
     }
 
     cluster.run_for(Micros::from_millis(30_000));
-    cluster.wait_until(LIMIT, "no disk is full any more", |cluster| {
+    cluster.wait_until(CLEANUP_TIME_MAX, "no disk is full any more", |cluster| {
         !cluster.running().into_iter().any(|node| is_full(cluster, node))
     })?;
     cluster.put_keys(keyspace, 0..8, ValueBytes(4_000))
+}
+
+/// Writes new keys until a write fails. Returns their number, including the last key, which may have been written.
+fn write_until_refused(cluster: &mut Cluster, keyspace: Keyspace) -> Verdict<u64> {
+    let mut key_count = 0;
+    loop {
+        let node = cluster.any_node();
+        let write = put(keyspace, key(key_count), cluster.random_value(4_000));
+        key_count += 1;
+        let outcome = cluster.call(node, write)?;
+        if outcome.is_err() {
+            return Ok(key_count);
+        }
+        require!(key_count < 10_000, "the disks never get full");
+    }
 }
 
 /// A single disk is full while strong keys are written and deleted. It must not keep the others from freeing their
 /// space. In half of the runs, the disk has no room from the start. Otherwise these keys fill it, and it must become
 /// free again too.
 pub(super) fn one_full_replica(cluster: &mut Cluster) -> Verdict {
-    let keys = 50 * u64::from(cluster.setup.nodes);
-    let empty = used_bytes(cluster);
+    let key_count = 50 * u64::from(cluster.setup.nodes);
+    let used_before = used_bytes(cluster);
     let node = cluster.any_node();
     let starts_full = cluster.rng.below(2) == 0;
     let free = if starts_full { 0 } else { 500_000 };
     cluster.change_setting(Setting::HistoryMs, 1_000)?;
     cluster.act(Action::Fill { node, free })?;
 
-    for number in 0..keys {
+    for number in 0..key_count {
         let value = cluster.random_value(8_000);
         repeat_while_full(cluster, &put(Keyspace::Strong, key(number), value))?;
     }
-    let filled = used_bytes(cluster);
+    let used_at_peak = used_bytes(cluster);
 
     // The deletes are slow on purpose. Meanwhile, the full replica is offered snapshots that still have too many keys
     // to fit on its disk.
-    for number in 0..keys {
+    for number in 0..key_count {
         repeat_while_full(cluster, &delete(Keyspace::Strong, key(number)))?;
         cluster.run_for(Micros::from_millis(100));
     }
 
     let limit = cluster.millis(90_000).plus_latencies(300);
     cluster.wait_until(limit, "80 % of the space is free again", |cluster| {
-        is_mostly_free(cluster, empty, filled)
+        is_mostly_free(cluster, used_before, used_at_peak)
     })?;
     if starts_full {
         return Ok(());
@@ -159,8 +166,8 @@ pub(super) fn after_replacement(cluster: &mut Cluster) -> Verdict {
     cluster.change_setting(Setting::AntiEntropyIntervalMs, 2_000)?;
     cluster.put_keys(Keyspace::Eventual, 0..100, ValueBytes(20))?;
 
-    let old = cluster.any_node();
-    cluster.replace_member(old)?;
+    let replaced = cluster.any_node();
+    cluster.replace_member(replaced)?;
     cluster.delete_keys(Keyspace::Eventual, 0..100)?;
     require_no_tombstones(cluster)
 }
@@ -182,12 +189,13 @@ pub(super) fn after_lost_disk(cluster: &mut Cluster) -> Verdict {
 /// Waits until no node has a tombstone of `eventual`, or a key that it does not own.
 pub(super) fn require_no_tombstones(cluster: &mut Cluster) -> Verdict {
     // For each node: its tombstones, and the keys that it does not own.
-    let left = |cluster: &Cluster| -> Vec<(u64, u64)> {
+    let leftovers = |cluster: &Cluster| -> Vec<(u64, u64)> {
         cluster.views().map(|view| (view.repairs.tombstones, view.repairs.unowned_keys)).collect()
     };
-    let is_clean = |cluster: &Cluster| left(cluster).iter().all(|left| *left == (0, 0));
-    let waited = cluster.wait_until(LIMIT, "all tombstones and former copies are gone", is_clean);
-    waited.map_err(|why| format!("{why}: {:?}", left(cluster)))
+    let is_clean = |cluster: &Cluster| leftovers(cluster).iter().all(|counts| *counts == (0, 0));
+    let waited =
+        cluster.wait_until(CLEANUP_TIME_MAX, "all tombstones and former copies are gone", is_clean);
+    waited.map_err(|why| format!("{why}: {:?}", leftovers(cluster)))
 }
 
 /// Causal keys are deleted while a replica is down. The keys must not come back when that replica returns. Their
@@ -197,8 +205,8 @@ pub(super) fn causal_tombstones(cluster: &mut Cluster) -> Verdict {
     cluster.put_keys(Keyspace::Causal, 0..KEYS, ValueBytes(20))?;
     cluster.run_for(cluster.millis(2_000).plus_latencies(10));
 
-    let away = cluster.any_node();
-    cluster.act(Action::Crash { node: away })?;
+    let absent = cluster.any_node();
+    cluster.act(Action::Crash { node: absent })?;
     cluster.run_for(cluster.millis(100).plus_latencies(2));
     cluster.delete_keys(Keyspace::Causal, 0..KEYS)?;
     cluster.run_for(cluster.millis(5_000).plus_latencies(10));
@@ -207,18 +215,22 @@ pub(super) fn causal_tombstones(cluster: &mut Cluster) -> Verdict {
     let others = cluster.running();
     cluster.crash_each(&others)?;
     cluster.start_each(&others)?;
-    cluster.act(Action::Restart { node: away })?;
+    cluster.act(Action::Restart { node: absent })?;
 
     if cluster.rng.below(2) == 0 {
         cluster.wait_until_settled()?;
-        let old = cluster.any_node();
-        cluster.replace_member(old)?;
+        let replaced = cluster.any_node();
+        cluster.replace_member(replaced)?;
     }
 
-    cluster.wait_until(LIMIT, "no node stores anything under the deleted keys", |cluster| {
-        let is_gone = |node, number| cluster.world.causal_version(node, &key(number)).is_none();
-        cluster.running().into_iter().all(|node| (0..KEYS).all(|number| is_gone(node, number)))
-    })
+    cluster.wait_until(
+        CLEANUP_TIME_MAX,
+        "no node stores anything under the deleted keys",
+        |cluster| {
+            let is_gone = |node, number| cluster.world.causal_version(node, &key(number)).is_none();
+            cluster.running().into_iter().all(|node| (0..KEYS).all(|number| is_gone(node, number)))
+        },
+    )
 }
 
 /// Repeats a request at random nodes until it succeeds, for at most half a minute.
@@ -236,10 +248,10 @@ fn is_full(cluster: &Cluster, node: u16) -> bool {
     cluster.world.view(node).is_some_and(|view| view.storage.full)
 }
 
-/// Whether four fifths of the space that keys have taken are free again. The cluster used `empty` bytes before they
-/// were written, and `filled` bytes afterwards.
-fn is_mostly_free(cluster: &Cluster, empty: u64, filled: u64) -> bool {
-    used_bytes(cluster) <= empty + (filled - empty) / 5
+/// Whether four fifths of the space that keys have taken are free again. The arguments are the bytes in use before and
+/// after the keys were written.
+fn is_mostly_free(cluster: &Cluster, used_before: u64, used_at_peak: u64) -> bool {
+    used_bytes(cluster) <= used_before + (used_at_peak - used_before) / 5
 }
 
 /// The bytes on the disks of all running nodes.

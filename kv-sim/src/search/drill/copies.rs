@@ -53,9 +53,10 @@ pub(super) fn outage_of_reads(cluster: &mut Cluster) -> Verdict {
     }
     cluster.run_for(cluster.millis(5_000).plus_latencies(20));
 
-    // The outage ends. With a share of zero, the seed does not matter.
+    // The outage ends.
+    let unused_seed = 0;
     for &node in &nodes {
-        cluster.machine(node).disk.fail_share_of_reads(Ratio::ZERO, 0);
+        cluster.machine(node).disk.fail_share_of_reads(Ratio::ZERO, unused_seed);
     }
     // A node that has given up on its disk because of the failed reads halts at its next sync. Once that has had time
     // to happen, such nodes are restarted.
@@ -78,8 +79,8 @@ pub(super) fn replacement(cluster: &mut Cluster) -> Verdict {
     let before = cluster.layout()?;
     require_zones(cluster, &before)?;
 
-    let old = cluster.any_node();
-    cluster.replace_member(old)?;
+    let replaced = cluster.any_node();
+    cluster.replace_member(replaced)?;
     let after = cluster.layout()?;
 
     // The number of replicas of each shard, first in `causal` and then in `strong`.
@@ -87,15 +88,18 @@ pub(super) fn replacement(cluster: &mut Cluster) -> Verdict {
         let causal = layout.causal.shards.iter().map(BTreeSet::len);
         causal.chain(layout.shards.iter().map(|shard| shard.replicas.len())).collect::<Vec<_>>()
     };
-    let had = sizes(&before);
-    let have = sizes(&after);
-    require!(had == have, "the shards had {had:?} replicas, and now have {have:?}");
+    let sizes_before = sizes(&before);
+    let sizes_after = sizes(&after);
+    require!(
+        sizes_before == sizes_after,
+        "the shards had {sizes_before:?} replicas, and now have {sizes_after:?}"
+    );
     require_zones(cluster, &after)?;
     for keyspace in KEYSPACES {
-        let lacking = missing_copies(cluster, &after, keyspace);
+        let missing = missing_copies(cluster, &after, keyspace);
         require!(
-            lacking == 0,
-            "the change is reported as complete, but {lacking} copies are missing in {keyspace:?}"
+            missing == 0,
+            "the change is reported as complete, but {missing} copies are missing in {keyspace:?}"
         );
     }
     Ok(())
@@ -157,7 +161,7 @@ pub(super) fn bulk_load(cluster: &mut Cluster) -> Verdict {
 
     // All keys have the same replicas, so that all writes use the same links.
     let layout = cluster.layout()?;
-    let keyspace = [Keyspace::Eventual, Keyspace::Causal][cluster.rng.below(2) as usize];
+    let keyspace = one_of(&[Keyspace::Eventual, Keyspace::Causal], &mut cluster.rng);
     let holders = replicas(&layout, keyspace, &key(0));
     let writer = cluster.index_of(holders[0]);
     let keys = (0..).map(key).filter(|key| replicas(&layout, keyspace, key) == holders);
@@ -177,18 +181,18 @@ pub(super) fn bulk_load(cluster: &mut Cluster) -> Verdict {
 
     // Each write was either refused, or has reached all replicas.
     cluster.run_for(cluster.millis(5_000).plus_latencies(10));
-    let mut stored = 0;
-    for (number, key) in sent {
+    let mut accepted = 0;
+    for (exchange, key) in sent {
         let copies = holders.iter().filter(|node| stores(cluster, keyspace, **node, &key)).count();
-        let outcome = cluster.await_outcome(number)?;
+        let outcome = cluster.await_outcome(exchange)?;
         let expected = if outcome == Err(RequestError::Busy) { 0 } else { holders.len() };
         require!(copies == expected, "{key:?} has {copies} copies after {:?}", outcome.map(drop));
         if copies > 0 {
-            stored += 1;
+            accepted += 1;
         }
     }
     // The client has sent for five seconds, in which the links carry 25 values. About a third of that is required.
-    require!(stored >= 8, "the links have room for 25 writes, but only {stored} were accepted");
+    require!(accepted >= 8, "the links have room for 25 writes, but only {accepted} were accepted");
     Ok(())
 }
 
@@ -219,9 +223,10 @@ fn require_zones(cluster: &Cluster, layout: &Layout) -> Verdict {
         require_spread(cluster, layout, &owners, all_zones)?;
     }
 
-    // Each node is in exactly one causal shard, so a shard can be promised only two zones.
+    // Each node is in exactly one causal shard, so a shard can be promised fewer zones.
+    let causal_zones = 2;
     for shard in &layout.causal.shards {
-        require_spread(cluster, layout, &Vec::from_iter(shard.iter().copied()), 2)?;
+        require_spread(cluster, layout, &Vec::from_iter(shard.iter().copied()), causal_zones)?;
     }
     Ok(())
 }

@@ -37,27 +37,27 @@ pub(super) fn restore(cluster: &mut Cluster) -> Verdict {
         cluster.for_keys(0..KEYS, AtOnce(8), |_, key| put(keyspace, key, value.clone()))?;
     }
     let layout = cluster.layout()?;
-    let short_lived = |key: &Bytes| Bytes::from([key, &b"-short"[..]].concat());
+    let short_lived_twin = |key: &Bytes| Bytes::from([key, &b"-short"[..]].concat());
     cluster.for_keys(0..KEYS, AtOnce(12), |_, key| {
-        request(&ClientOperation::strong(short_lived(&key), Verb::PutFor(value.clone(), ttl)))
+        request(&ClientOperation::strong(short_lived_twin(&key), Verb::PutFor(value.clone(), ttl)))
     })?;
     cluster.run_for(cluster.millis(1_000).plus_latencies(4));
 
     // The folder is copied right after its node has acknowledged a last write.
-    let last = key(KEYS);
-    let shard = layout.shard_of(&last).ok_or("there is no shard")?;
+    let last_key = key(KEYS);
+    let shard = layout.shard_of(&last_key).ok_or("there is no shard")?;
     let node = cluster.leader(shard.group())?;
     let is_damaged = cluster.rng.below(2) == 0;
     if is_damaged {
         // A compaction moves the data into a table, where it can be damaged.
         cluster.call_until_done(node, &Request::Admin(AdminRequest::Compact))?;
     }
-    cluster.call_expecting_ok(node, put(Keyspace::Strong, last.clone(), value.clone()))?;
+    cluster.call_expecting_ok(node, put(Keyspace::Strong, last_key.clone(), value.clone()))?;
     let (mut disk, now) = copy_of_disk(cluster, node);
     if is_damaged {
         damage_largest_table(&mut disk, &mut cluster.rng)?;
     }
-    let (pages, Contents { caveats, .. }) = match save(&disk, now) {
+    let (pages, Contents { caveats, .. }) = match make_backup(&disk, now) {
         // The damage has left nothing to read.
         Err(Unusable::Unreadable(_)) if is_damaged => return Ok(()),
         saved => saved.map_err(|error| error.to_string())?,
@@ -66,18 +66,16 @@ pub(super) fn restore(cluster: &mut Cluster) -> Verdict {
     let id = cluster.world.node_id(node);
     // The backup is restored on one node, and the other nodes then join it.
     let nodes = restore_one_node(cluster, &pages)?;
-    if is_damaged && caveats.iter().any(|caveat| caveat.contains("settings have their defaults")) {
-        // The damage has destroyed the settings. The backup has warned of that, so the operator sets them again.
-        cluster.run_for(cluster.millis(5_000).plus_latencies(10));
-        for (setting, value) in cluster.world.config().settings.clone() {
-            cluster.change_setting(setting, value)?;
-        }
+    let has_lost_settings =
+        caveats.iter().any(|caveat| caveat.contains("settings have their defaults"));
+    if is_damaged && has_lost_settings {
+        set_settings_again(cluster)?;
     }
     cluster.join_one_by_one(&nodes)?;
 
     // A damaged folder may have lost any key, so only an intact one is checked for its values.
     if !is_damaged {
-        cluster.require_value(Keyspace::Strong, &last, Some(&value))?;
+        cluster.require_value(Keyspace::Strong, &last_key, Some(&value))?;
         for key in (0..KEYS).map(key) {
             for keyspace in KEYSPACES {
                 if replicas(&layout, keyspace, &key).contains(&id) {
@@ -90,7 +88,16 @@ pub(super) fn restore(cluster: &mut Cluster) -> Verdict {
     // Even after damage, no key with a time to live may outlast it.
     cluster.run_for(cluster.millis(ttl.as_millis() + 3_000).plus_latencies(10));
     for key in (0..KEYS).map(key) {
-        cluster.require_value(Keyspace::Strong, &short_lived(&key), None)?;
+        cluster.require_value(Keyspace::Strong, &short_lived_twin(&key), None)?;
+    }
+    Ok(())
+}
+
+/// Does what an operator does if a backup warns that damage has destroyed the settings.
+fn set_settings_again(cluster: &mut Cluster) -> Verdict {
+    cluster.run_for(cluster.millis(5_000).plus_latencies(10));
+    for (setting, value) in cluster.world.config().settings.clone() {
+        cluster.change_setting(setting, value)?;
     }
     Ok(())
 }
@@ -119,20 +126,25 @@ pub(super) fn during_snapshot(cluster: &mut Cluster) -> Verdict {
     cluster.act(Action::Restart { node })?;
 
     let limit = cluster.world.now() + cluster.millis(60_000).plus_latencies(200);
-    let mut operations = 0;
+    let mut disk_operations_seen = 0;
     let mut complete_backups = 0;
     // The snapshot is first only in the log, then installed in memory, and finally in tables. A backup must work in
-    // each of these stages, so the drill goes on after the first complete one. `step` runs one event and returns the
-    // time. If the disk's count of operations has not changed since the last backup, no new one is needed.
-    while complete_backups < 10 && cluster.world.step() < limit {
-        let operations_before = operations;
-        operations = cluster.world.machines()[usize::from(node)].disk.operations();
-        if operations == operations_before {
-            continue;
+    // each of these stages, so the drill goes on after the first complete one.
+    while complete_backups < 10 {
+        let time_after_step = cluster.world.step();
+        if limit <= time_after_step {
+            break;
         }
 
+        // Only a change of the disk calls for a new backup.
+        let disk_operations = cluster.world.machines()[usize::from(node)].disk.operations();
+        if disk_operations == disk_operations_seen {
+            continue;
+        }
+        disk_operations_seen = disk_operations;
+
         let (disk, now) = copy_of_disk(cluster, node);
-        let (pages, Contents { missing_parts, caveats, .. }) = match save(&disk, now) {
+        let (pages, Contents { missing_parts, caveats, .. }) = match make_backup(&disk, now) {
             // The node has not joined yet.
             Err(Unusable::NoCluster) => continue,
             saved => saved.map_err(|error| error.to_string())?,
@@ -154,8 +166,7 @@ pub(super) fn during_snapshot(cluster: &mut Cluster) -> Verdict {
 
 /// How many keys of a shard of `strong` a backup has.
 fn count_keys(pages: &[Bytes], shard: ShardId) -> Verdict<usize> {
-    let is_of_shard =
-        |item: &&Item<'_>| matches!(item, Item::Strong { shard: of, .. } if *of == shard);
+    let is_of_shard = |item: &&Item<'_>| matches!(item, Item::Strong { shard: its_shard, .. } if *its_shard == shard);
     let mut reader = Reader::default();
     let mut count = 0;
     for page in pages {
@@ -172,7 +183,7 @@ fn copy_of_disk(cluster: &Cluster, node: u16) -> (MemoryDisk, Wall) {
 }
 
 /// Makes a backup of a data folder, and returns its pages.
-fn save(disk: &MemoryDisk, now: Wall) -> Result<(Vec<Bytes>, Contents), Unusable> {
+fn make_backup(disk: &MemoryDisk, now: Wall) -> Result<(Vec<Bytes>, Contents), Unusable> {
     let mut stopped = StoppedNode::open(StoreOptions::SIMULATED, now, disk)?;
     let pages = core::iter::from_fn(|| stopped.next_page(disk).transpose());
     Ok((pages.collect::<Result<_, _>>()?, stopped.contents().clone()))

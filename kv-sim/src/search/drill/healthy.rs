@@ -4,7 +4,7 @@
 //! A member says so in its *diagnosis*, which `kv status` shows. That also has a *finding* for each problem, with
 //! advice. The drill changes the cluster, and acts as an operator who runs the advised commands and nothing else.
 //!
-//! At every step, [`require_health`] compares the diagnosis with the truth. With `is_busy`, clients write as well.
+//! At every step, [`require_health`] compares the diagnosis with the truth. In some runs, a client writes as well.
 
 use alloc::format;
 
@@ -20,15 +20,24 @@ use super::copies::KEYS;
 use super::keyspace::{KEYSPACES, ValueBytes, key, put};
 use super::true_health::{PARTITIONS, require_health};
 use super::{Verdict, require};
+use crate::clients::mixed::one_of;
 use crate::testbed::action::Action;
 use crate::testbed::machine;
+
+/// Whether a client writes while the drill waits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Load {
+    Writes,
+    Idle,
+}
 
 /// All members get new zones, one gets another weight, one joins, and one is lost. A third of the clusters were
 /// founded by the previous release. After each change, the cluster must become healthy again.
 pub(super) fn after_changes(cluster: &mut Cluster) -> Verdict {
-    let is_old = cluster.rng.below(3) == 0;
-    let is_busy = cluster.rng.below(2) == 0;
-    let version = if is_old { ClusterVersion::OLDEST } else { ClusterVersion::NEWEST };
+    let has_previous_release = cluster.rng.below(3) == 0;
+    let load = one_of(&[Load::Writes, Load::Idle], &mut cluster.rng);
+    let version =
+        if has_previous_release { ClusterVersion::OLDEST } else { ClusterVersion::NEWEST };
     let mut setup = cluster.setup.clone();
     setup.partitions = PARTITIONS as u16;
     cluster.start_over_with_release(setup, version)?;
@@ -37,31 +46,31 @@ pub(super) fn after_changes(cluster: &mut Cluster) -> Verdict {
     }
     cluster.run_for(cluster.millis(1_000).plus_latencies(10));
 
-    restart_in_new_zones(cluster, is_busy)?;
-    follow_advice_until_healthy(cluster, is_busy)?;
+    restart_in_new_zones(cluster, load)?;
+    follow_advice_until_healthy(cluster, load)?;
 
     let node = cluster.any_node();
     cluster.machine(node).placement.weight += cluster.rng.between(1, 3) as u8;
     cluster.crash_and_restart(node)?;
-    follow_advice_until_healthy(cluster, is_busy)?;
+    follow_advice_until_healthy(cluster, load)?;
 
     // The spare machine has the first index after the founders, and was off until now. Its node joins when it starts.
     let spare = cluster.setup.nodes;
     cluster.act(Action::Restart { node: spare })?;
-    follow_advice_until_healthy(cluster, is_busy)?;
+    follow_advice_until_healthy(cluster, load)?;
 
     let lost = cluster.any_node();
     cluster.act(Action::Crash { node: lost })?;
-    run_and_check_diagnosis(cluster, cluster.millis(10_000).plus_latencies(40), is_busy)?;
+    run_and_check_diagnosis(cluster, cluster.millis(10_000).plus_latencies(40), load)?;
     let asked = cluster.any_node();
     let node = cluster.world.node_id(lost);
     cluster.send(asked, AdminRequest::RemoveMember { node, force: true }.into());
-    follow_advice_until_healthy(cluster, is_busy)
+    follow_advice_until_healthy(cluster, load)
 }
 
 /// Restarts the members one by one, with the newest release and a new zone. In some runs, the zones follow the causal
 /// shards, so that each shard ends up in a single zone.
-fn restart_in_new_zones(cluster: &mut Cluster, is_busy: bool) -> Verdict {
+fn restart_in_new_zones(cluster: &mut Cluster, load: Load) -> Verdict {
     let causal = cluster.layout()?.causal;
     let zones = cluster.rng.between(2, 4);
     let follows_shards = causal.shards.len() > 1 && cluster.rng.below(3) > 0;
@@ -76,7 +85,7 @@ fn restart_in_new_zones(cluster: &mut Cluster, is_busy: bool) -> Verdict {
         if cluster.world.is_up(node) {
             cluster.crash_and_restart(node)?;
             for _ in 0..10 {
-                run_and_check_diagnosis(cluster, cluster.millis(20).plus_latencies(1), is_busy)?;
+                run_and_check_diagnosis(cluster, cluster.millis(20).plus_latencies(1), load)?;
             }
         }
     }
@@ -120,14 +129,14 @@ pub(super) fn require_harmless_advice(diagnosis: &Diagnosis) -> Verdict {
 }
 
 /// Follows the advice of the findings until all running nodes are members of a healthy cluster.
-fn follow_advice_until_healthy(cluster: &mut Cluster, is_busy: bool) -> Verdict {
+fn follow_advice_until_healthy(cluster: &mut Cluster, load: Load) -> Verdict {
     let start = cluster.world.now();
-    // The number of the request for the latest command. The operator runs one command at a time.
-    let mut command = None;
+    // The operator runs one command at a time.
+    let mut latest_command = None;
     loop {
         // The pauses between two diagnoses begin at 2 ms, and grow with the time waited.
         let waited = cluster.world.now() - start;
-        let found = run_and_check_diagnosis(cluster, Micros(2_000 + waited.0 / 16), is_busy)?;
+        let found = run_and_check_diagnosis(cluster, Micros(2_000 + waited.0 / 16), load)?;
         require!(
             waited < cluster.millis(60_000).plus_latencies(400),
             "the cluster does not get healthy: {found:?}"
@@ -137,13 +146,14 @@ fn follow_advice_until_healthy(cluster: &mut Cluster, is_busy: bool) -> Verdict 
             return Ok(());
         }
 
-        let is_command_running = command.is_some_and(|number| cluster.is_unanswered(number));
+        let is_command_running =
+            latest_command.is_some_and(|exchange| cluster.is_unanswered(exchange));
         if !is_command_running
             && let Some(request) =
                 diagnosis.findings.iter().find_map(|finding| command_in(&finding.advice))
         {
             let node = cluster.any_node();
-            command = Some(cluster.send(node, request));
+            latest_command = Some(cluster.send(node, request));
         }
     }
 }
@@ -159,10 +169,10 @@ fn command_in(advice: &str) -> Option<Request> {
 fn run_and_check_diagnosis(
     cluster: &mut Cluster,
     span: Micros,
-    is_busy: bool,
+    load: Load,
 ) -> Verdict<Option<Diagnosis>> {
     let node = cluster.any_node();
-    if is_busy {
+    if load == Load::Writes {
         // The first `KEYS` keys are left alone, because their copies are counted.
         let number = KEYS + cluster.rng.below(KEYS);
         cluster.send(node, put(KEYSPACES[number as usize % 3], key(number), key(number)));

@@ -25,12 +25,16 @@ use kv_core::model::time::Micros;
 use super::cluster::Cluster;
 use super::{Verdict, require};
 use crate::clients::mixed::scans::{PageKeys, page, page_request};
-use crate::clients::operations;
 pub(super) use crate::clients::operations::strong;
+use crate::clients::operations::{self, ClientState};
 use crate::testbed::action::ClientOperation;
 
 /// The number of records that a scan asks for.
 const RECORDS_PER_PAGE: u32 = 50;
+
+// Progress is promised only for a load that the disks can take, so puts and deletes of many keys obey these limits.
+const BYTES_AT_ONCE_MAX: usize = 8_000;
+const REQUESTS_AT_ONCE_MAX: usize = 32;
 
 /// How many requests are sent at the same time.
 #[derive(Clone, Copy)]
@@ -59,7 +63,7 @@ pub(super) fn delete(keyspace: Keyspace, key: Bytes) -> Request {
 /// The request for an operation, with the cluster's quorums, and without a context or a session.
 pub(super) fn request(operation: &ClientOperation) -> Request {
     let default_quorums = operations::quorums(None);
-    operations::request(operation, default_quorums, None, None, None)
+    operations::request(operation, default_quorums, ClientState::default())
 }
 
 /// Creates a role without rights. Drills use this as a harmless request that needs the metadata group.
@@ -142,8 +146,7 @@ impl Cluster {
         numbers: Range<u64>,
         ValueBytes(bytes): ValueBytes,
     ) -> Verdict {
-        // Progress is promised only for a load that the disks can take, so at most 8,000 bytes are sent at a time.
-        let at_once = AtOnce((8_000 / bytes).clamp(1, 32));
+        let at_once = AtOnce((BYTES_AT_ONCE_MAX / bytes).clamp(1, REQUESTS_AT_ONCE_MAX));
         self.for_keys(numbers, at_once, |cluster, key| {
             put(keyspace, key, cluster.random_value(bytes))
         })
@@ -151,7 +154,7 @@ impl Cluster {
 
     /// Deletes the keys with these numbers.
     pub(super) fn delete_keys(&mut self, keyspace: Keyspace, numbers: Range<u64>) -> Verdict {
-        self.for_keys(numbers, AtOnce(32), |_, key| delete(keyspace, key))
+        self.for_keys(numbers, AtOnce(REQUESTS_AT_ONCE_MAX), |_, key| delete(keyspace, key))
     }
 
     /// Requires that a key has a value, or none.
@@ -178,8 +181,8 @@ impl Cluster {
         coverage: Coverage,
     ) -> Verdict<Result<BTreeSet<Bytes>, RequestError>> {
         let mut found = BTreeSet::new();
-        let mut position = Some(Cursor::default());
-        while let Some(start) = position {
+        let mut next_start = Some(Cursor::default());
+        while let Some(start) = next_start {
             let scan = ScanRequest { limit: RECORDS_PER_PAGE, coverage, ..ScanRequest::default() };
             let outcome = self.call(node, page_request(keyspace, start.clone(), scan))?;
             if let Err(error) = outcome {
@@ -190,9 +193,10 @@ impl Cluster {
                 page(&outcome).ok_or("a scan is not answered with a page")?;
             require!(next.as_ref() != Some(&start), "a scan does not advance from {start:?}");
             for key in keys {
-                require!(found.insert(key.clone()), "a scan returns {key:?} twice");
+                let is_new = found.insert(key.clone());
+                require!(is_new, "a scan returns {key:?} twice");
             }
-            position = next;
+            next_start = next;
         }
         Ok(Ok(found))
     }

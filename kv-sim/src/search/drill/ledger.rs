@@ -20,6 +20,9 @@ use super::keyspace::{KEYSPACES, delete, get, value_in};
 use super::rollback::write_keys_through;
 use super::{Verdict, require};
 
+/// How many new keys [`Ledger::write_more`] writes in each keyspace.
+const NEW_KEYS: u64 = 8;
+
 /// Keys, each with its keyspace.
 type Keys = BTreeSet<(Keyspace, Bytes)>;
 
@@ -40,12 +43,18 @@ impl Ledger {
         let first = (self.present.len() + self.deleted.len()) as u64;
 
         // About a quarter of the keys is deleted.
-        let doomed = Vec::from_iter(self.present.extract_if(.., |_| cluster.rng.below(4) == 0));
-        let deletes = doomed.iter().map(|(keyspace, key)| (node, delete(*keyspace, key.clone())));
+        let to_delete = Vec::from_iter(self.present.extract_if(.., |_| cluster.rng.below(4) == 0));
+        let deletes =
+            to_delete.iter().map(|(keyspace, key)| (node, delete(*keyspace, key.clone())));
         cluster.call_all(deletes.collect())?;
-        self.deleted.extend(doomed);
+        self.deleted.extend(to_delete);
 
-        self.present.extend(write_keys_through(cluster, node, &KEYSPACES, first..first + 8)?);
+        self.present.extend(write_keys_through(
+            cluster,
+            node,
+            &KEYSPACES,
+            first..first + NEW_KEYS,
+        )?);
         Ok(())
     }
 
@@ -58,9 +67,9 @@ impl Ledger {
         let mut held = self.clone();
         held.present.retain(|(keyspace, key)| {
             // A node may delete its copy of a shard at any time after handing it over, so that copy does not count.
-            let may_go = *keyspace == Keyspace::Strong
+            let is_handed_over = *keyspace == Keyspace::Strong
                 && layout.as_ref().is_some_and(|layout| has_handed_over(layout, id, key));
-            has_value(cluster, node, *keyspace, key) && !may_go
+            has_value(cluster, node, *keyspace, key) && !is_handed_over
         });
         held.deleted.retain(|(keyspace, key)| {
             !has_value(cluster, node, *keyspace, key)
@@ -96,14 +105,14 @@ impl Ledger {
                 let missing = self
                     .present
                     .iter()
-                    .find(|(own_keyspace, key)| *own_keyspace == keyspace && !found.contains(key));
+                    .find(|(its_keyspace, key)| *its_keyspace == keyspace && !found.contains(key));
                 require!(missing.is_none(), "a scan at n{} misses {missing:?}", node + 1);
             }
         }
 
-        for (number, key) in sent.into_iter().zip(&self.present) {
+        for (exchange, key) in sent.into_iter().zip(&self.present) {
             let is_absent =
-                cluster.await_outcome(number)?.is_ok_and(|reply| value_in(&reply).is_none());
+                cluster.await_outcome(exchange)?.is_ok_and(|reply| value_in(&reply).is_none());
             require!(!is_absent, "n{} says that {key:?} is absent", node + 1);
         }
         Ok(())
@@ -135,7 +144,8 @@ fn has_value(cluster: &Cluster, node: u16, keyspace: Keyspace, key: &[u8]) -> bo
     }
 }
 
-/// Whether the `strong` shard of a key has settled on other nodes than this one.
+/// Whether the `strong` shard of a key has finished moving, and this node is not among its replicas. A member
+/// that is *refilling*, which means getting its data back after a lost disk, has handed nothing over.
 fn has_handed_over(layout: &Layout, node: NodeId, key: &[u8]) -> bool {
     let Some(id) = layout.shard_of(key) else { return false };
     let shard = &layout.shards[id.0 as usize];

@@ -37,10 +37,6 @@ pub(super) fn cut_links(cluster: &mut Cluster, shape: Shape) -> Verdict {
     nodes.insert(0, leader);
 
     let last = nodes.len() - 1;
-    // For a ring, the places are dealt out to groups in turn. A link is cut unless its groups are equal or neighbours.
-    // With five groups, the distances 1 and 4 are those of neighbours, so the distances 2 and 3 are cut. A ring of
-    // three would have only neighbours, so there are at least four groups, even if one stays empty.
-    let groups = nodes.len().clamp(4, 5);
     // The place of the bridge, or the first place of the second side.
     let middle = 1 + cluster.rng.below(last as u64 - 1) as usize;
 
@@ -55,7 +51,7 @@ pub(super) fn cut_links(cluster: &mut Cluster, shape: Shape) -> Verdict {
                 Shape::Bridge => low < middle && middle < high,
                 // The last node is the centre.
                 Shape::Star => high != last,
-                Shape::Ring => (2..groups - 1).contains(&((high - low) % groups)),
+                Shape::Ring => !are_near_in_ring(high - low, nodes.len()),
                 Shape::Split => low < middle && middle <= high,
                 Shape::Random => cluster.rng.below(3) == 0,
             };
@@ -67,9 +63,20 @@ pub(super) fn cut_links(cluster: &mut Cluster, shape: Shape) -> Verdict {
     Ok(())
 }
 
+/// Whether two nodes that are `distance` places apart keep their link in a ring. The places are dealt out to groups in
+/// turn, and a link stays if its groups are equal or neighbours.
+fn are_near_in_ring(distance: usize, nodes: usize) -> bool {
+    // A ring of three would have only neighbours, so there are at least four groups, even if one stays empty.
+    let groups = nodes.clamp(4, 5);
+    let groups_apart = distance % groups;
+    groups_apart <= 1 || groups_apart == groups - 1
+}
+
 /// Silences a link, so that it loses all messages and pings. Half of the time, it does so in only one direction.
 pub(super) fn silence(cluster: &mut Cluster, one: u16, other: u16) -> Verdict {
-    let both = [(one, other), (other, one)];
-    let directions = one_of(&[&both[..], &both[..], &both[..1], &both[1..]], &mut cluster.rng);
+    let forth = (one, other);
+    let back = (other, one);
+    let choices: [&[_]; 4] = [&[forth, back], &[forth, back], &[forth], &[back]];
+    let directions = one_of(&choices, &mut cluster.rng);
     directions.iter().try_for_each(|&(from, to)| cluster.act(Action::Silence { from, to }))
 }

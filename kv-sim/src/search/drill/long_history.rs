@@ -23,7 +23,7 @@ use super::{Verdict, require};
 use crate::testbed::action::Action;
 
 /// How often an event is repeated. With default settings, a version vector has room for fewer actors than this.
-const TIMES: u64 = 20;
+const REPETITIONS: u64 = 20;
 
 /// The lowest `clock_threshold` for three replicas.
 const THRESHOLD_MIN: u64 = 5;
@@ -38,19 +38,19 @@ const ACTORS_MAX: usize = 5;
 pub(super) fn restarts(cluster: &mut Cluster) -> Verdict {
     let mut outage = Outage::begin(cluster)?;
 
-    for _ in 0..TIMES {
+    for _ in 0..REPETITIONS {
         outage.restart_writer(cluster)?;
         cluster.wait_until(
             cluster.millis(30_000).plus_latencies(60),
             "the writer is ready again",
             |cluster| cluster.is_ready(outage.writer),
         )?;
-        outage.write(cluster)?;
+        outage.write_and_note_actors(cluster)?;
     }
 
     let actors = outage.actors.len();
     outage.delete_and_end(cluster)?;
-    require!(actors <= ACTORS_MAX, "{TIMES} restarts have created {actors} actors");
+    require!(actors <= ACTORS_MAX, "{REPETITIONS} restarts have created {actors} actors");
     Ok(())
 }
 
@@ -67,9 +67,9 @@ pub(super) fn restarts_alone(cluster: &mut Cluster) -> Verdict {
     others.retain(|node| *node != outage.writer);
     cluster.crash_each(&others)?;
 
-    for _ in 0..TIMES {
+    for _ in 0..REPETITIONS {
         outage.restart_writer(cluster)?;
-        outage.write(cluster)?;
+        outage.write_and_note_actors(cluster)?;
     }
 
     cluster.start_each(&others)?;
@@ -85,7 +85,7 @@ pub(super) fn joins(cluster: &mut Cluster) -> Verdict {
     cluster.start_over_with(setup)?;
     let mut outage = Outage::begin(cluster)?;
 
-    for _ in 0..TIMES / 2 {
+    for _ in 0..REPETITIONS / 2 {
         let spare = cluster.start_spare(outage.writer)?;
         cluster.wait_until(
             cluster.millis(60_000).plus_latencies(100),
@@ -106,7 +106,7 @@ pub(super) fn joins(cluster: &mut Cluster) -> Verdict {
             |cluster| cluster.is_removed(spare, outage.writer),
         )?;
         cluster.act(Action::Wipe { node: spare })?;
-        outage.write(cluster)?;
+        outage.write_and_note_actors(cluster)?;
     }
 
     outage.delete_and_end(cluster)
@@ -116,11 +116,11 @@ pub(super) fn joins(cluster: &mut Cluster) -> Verdict {
 pub(super) fn settings(cluster: &mut Cluster) -> Verdict {
     let mut outage = Outage::begin(cluster)?;
 
-    for _ in 0..TIMES {
+    for _ in 0..REPETITIONS {
         let threshold = cluster.rng.between(THRESHOLD_MIN, 8);
         cluster.change_setting(Setting::ClockThreshold, threshold)?;
         outage.restart_writer(cluster)?;
-        outage.write(cluster)?;
+        outage.write_and_note_actors(cluster)?;
     }
 
     outage.delete_and_end(cluster)
@@ -145,7 +145,7 @@ pub(super) fn repeated_after_rollback(cluster: &mut Cluster) -> Verdict {
             cluster.act(Action::Revert { node, file: None })?;
         }
         cluster.start_each(&present)?;
-        outage.write(cluster)?;
+        outage.write_and_note_actors(cluster)?;
 
         // The writer's copy names the dot of the value that was just written.
         let copy = cluster.world.object(outage.writer, &outage.key).unwrap_or_default();
@@ -153,7 +153,9 @@ pub(super) fn repeated_after_rollback(cluster: &mut Cluster) -> Verdict {
     }
 
     // A dot of another actor will do as well, because a counter covers only the writes of its own actor.
-    let is_newer = dots[0].actor != dots[1].actor || dots[0].counter < dots[1].counter;
+    let lost = &dots[0];
+    let new = &dots[1];
+    let is_newer = lost.actor != new.actor || lost.counter < new.counter;
     require!(is_newer, "the lost write covers the new one: {dots:?}");
     Ok(())
 }
@@ -191,6 +193,7 @@ impl Outage {
         let owners = layout.owners(layout.ring.partition_of(&key));
         let owners: Vec<u16> = owners.into_iter().map(|owner| cluster.index_of(owner)).collect();
         let writer = owners[0];
+        let deleter = owners[1];
         let absent = owners[2];
 
         cluster.call_expecting_ok(writer, put(Keyspace::Eventual, key.clone(), "first".into()))?;
@@ -200,7 +203,7 @@ impl Outage {
             |cluster| owners.iter().all(|node| cluster.world.object(*node, &key).is_some()),
         )?;
         cluster.act(Action::Crash { node: absent })?;
-        Ok(Self { key, absent, writer, deleter: owners[1], actors: BTreeSet::new() })
+        Ok(Self { key, absent, writer, deleter, actors: BTreeSet::new() })
     }
 
     fn restart_writer(&self, cluster: &mut Cluster) -> Verdict {
@@ -212,7 +215,7 @@ impl Outage {
     }
 
     /// Replaces the value of the key, through the writer.
-    fn write(&mut self, cluster: &mut Cluster) -> Verdict {
+    fn write_and_note_actors(&mut self, cluster: &mut Cluster) -> Verdict {
         let value = cluster.random_value(8);
         cluster
             .call_with_retries_at(self.writer, &put(Keyspace::Eventual, self.key.clone(), value))?;

@@ -17,6 +17,7 @@ use kv_core::model::request::strong::{
     Detail, Freshness, Lifetime, Listing, Order, Range, Record, Step, StrongReply, StrongRequest,
     Transaction,
 };
+use kv_core::primitives::rng::Rng;
 
 use super::cluster::{Cluster, FIRST_NODE};
 use super::keyspace::strong;
@@ -39,22 +40,26 @@ pub(super) fn long_range(cluster: &mut Cluster) -> Verdict {
     let mut parts = 0;
     for _ in 0..RANGES {
         for _ in 0..KEYS {
-            model.put(cluster)?;
+            model.put_any_key(cluster)?;
         }
 
-        let rng = &mut cluster.rng;
-        let range = Range {
-            limit: if rng.below(2) == 0 { Some(rng.between(1, KEYS)) } else { None },
-            detail: one_of(&[Detail::Count, Detail::Keys, Detail::Values, Detail::Values], rng),
-            order: one_of(&[Order::Key, Order::Key, Order::Revision, Order::Value], rng),
-            descending: rng.below(4) == 0,
-            ..Range::of(KeyRange::of_prefix(TAG.as_bytes()))
-        };
+        let range = random_range(&mut cluster.rng);
         parts += model.read(cluster, &range)?;
     }
     // With more parts than ranges, at least one range has had several.
     require!(RANGES < parts, "no range takes more than one part");
     Ok(())
+}
+
+/// A read of all keys, with a random limit, detail and order.
+fn random_range(rng: &mut Rng) -> Range {
+    Range {
+        limit: if rng.below(2) == 0 { Some(rng.between(1, KEYS)) } else { None },
+        detail: one_of(&[Detail::Count, Detail::Keys, Detail::Values, Detail::Values], rng),
+        order: one_of(&[Order::Key, Order::Key, Order::Revision, Order::Value], rng),
+        descending: rng.below(4) == 0,
+        ..Range::of(KeyRange::of_prefix(TAG.as_bytes()))
+    }
 }
 
 /// What the shard must contain.
@@ -64,18 +69,23 @@ struct Model {
     /// The revision of the latest write.
     revision: Revision,
     /// The revision before which the shard has discarded its history.
-    compacted: Revision,
+    compacted_before: Revision,
 }
 
 impl Model {
     fn new(shard: ShardId) -> Self {
-        Self { shard, records: Records::new(), revision: Revision(0), compacted: Revision(0) }
+        Self {
+            shard,
+            records: Records::new(),
+            revision: Revision(0),
+            compacted_before: Revision(0),
+        }
     }
 
     /// Reads a range, each part at a random node, and compares it with the model. Returns the number of parts.
     fn read(&mut self, cluster: &mut Cluster, range: &Range) -> Verdict<u64> {
         let expected = list(&self.records, range);
-        let began = self.revision;
+        let revision_at_start = self.revision;
 
         let mut found = Listing::default();
         // What remains of the range after the parts so far.
@@ -97,7 +107,7 @@ impl Model {
                 }
                 // The read may fail if the revision at which it began has been compacted.
                 Err(RequestError::Conflict(Conflict::Compacted { .. }))
-                    if began < self.compacted =>
+                    if revision_at_start < self.compacted_before =>
                 {
                     return Ok(parts);
                 }
@@ -118,8 +128,8 @@ impl Model {
                 cluster.crash_and_restart(cluster.leader(self.shard.group())?)?;
                 cluster.wait_until_settled()
             }
-            1 if self.compacted < self.revision => {
-                self.compacted = self.revision;
+            1 if self.compacted_before < self.revision => {
+                self.compacted_before = self.revision;
                 let request = StrongRequest::Compact { shard: self.shard, revision: self.revision };
                 cluster.call_expecting_ok(FIRST_NODE, strong(request)).map(drop)
             }
@@ -128,14 +138,14 @@ impl Model {
                 let keys =
                     KeyRange { from: any_key(cluster), ..KeyRange::of_prefix(TAG.as_bytes()) };
                 self.records.retain(|key, _| !keys.contains(key));
-                self.write(cluster, Step::Delete { keys, previous: Detail::Count })
+                self.send_step(cluster, Step::Delete { keys, previous: Detail::Count })
             }
-            _ => self.put(cluster),
+            _ => self.put_any_key(cluster),
         }
     }
 
     /// Writes a random key, in the cluster and in the model.
-    fn put(&mut self, cluster: &mut Cluster) -> Verdict {
+    fn put_any_key(&mut self, cluster: &mut Cluster) -> Verdict {
         let key = any_key(cluster);
         let value = cluster.random_value(20);
         let put = Step::Put {
@@ -144,7 +154,7 @@ impl Model {
             lifetime: Lifetime::Unlimited,
             previous: Detail::Count,
         };
-        self.write(cluster, put)?;
+        self.send_step(cluster, put)?;
 
         // The write has set `self.revision`. A key that existed keeps the revision of its creation.
         let revision = self.revision;
@@ -157,7 +167,7 @@ impl Model {
     }
 
     /// Sends a transaction with a single step, and notes the new revision. The caller updates the records.
-    fn write(&mut self, cluster: &mut Cluster, step: Step) -> Verdict {
+    fn send_step(&mut self, cluster: &mut Cluster, step: Step) -> Verdict {
         let request = transact(Transaction(Vec::from([step])), Freshness::Linearizable);
         let node = cluster.any_node();
         match cluster.call_expecting_ok(node, strong(request))? {

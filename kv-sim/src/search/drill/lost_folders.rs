@@ -14,10 +14,11 @@ use super::ledger::Ledger;
 use super::recovery::require_service;
 use super::repair::{Until, let_members_save_progress, repair};
 use super::{Verdict, require};
+use crate::clients::mixed::one_of;
 use crate::testbed::action::Action;
 
-/// After how many rounds of writes an image may be taken.
-const ROUNDS_WITH_IMAGES: u64 = 3;
+/// After how many batches of writes an image may be taken.
+const BATCHES_WITH_IMAGES: u64 = 3;
 
 /// Random folders are reverted to images or wiped, in up to three rounds, with a random number of replicas.
 /// After each round, the operator repairs the cluster.
@@ -31,14 +32,14 @@ pub(super) fn any_folders(cluster: &mut Cluster) -> Verdict {
         let new_faults = lose_folders(cluster, &nodes, &mut ledger, &mut images)?;
         faults.extend(new_faults.into_iter().map(|fault| (rounds_left, fault)));
 
-        // In half of the cases, the next round begins before the cluster has settled.
+        // In half of the cases, the next round begins as soon as all nodes are members again.
         let settles = rounds_left == 0 || cluster.rng.below(2) == 0;
         let until = if settles { Until::Settled } else { Until::AllAreMembers };
-        let commands = repair(cluster, &ledger, until)
+        let operator_commands = repair(cluster, &ledger, until)
             .map_err(|why| format!("N = {replicas}, {faults:?}: {why}"))?;
         // With three or more replicas, the cluster must repair a single lost folder by itself.
         let may_need_operator = faults.len() > 1 || replicas < 3;
-        require!(commands == 0 || may_need_operator, "one lost folder needs an operator");
+        require!(operator_commands == 0 || may_need_operator, "one lost folder needs an operator");
     }
 
     cluster.run_for(cluster.millis(8_000).plus_latencies(40));
@@ -55,12 +56,12 @@ fn found_with_random_replicas(cluster: &mut Cluster) -> Verdict<u64> {
     };
     cluster.start_over_with(setup.with_max_latency_ms(5))?;
 
-    let replicas = [1, 2, 3, 3, 3, 5][cluster.rng.below(6) as usize];
-    let quorum = replicas.min(replicas / 2 + 1);
+    let replicas = one_of(&[1, 2, 3, 3, 3, 5], &mut cluster.rng);
+    let majority = replicas / 2 + 1;
     let changes = [
         (Setting::Replicas, replicas),
-        (Setting::ReadQuorum, quorum),
-        (Setting::WriteQuorum, quorum),
+        (Setting::ReadQuorum, majority),
+        (Setting::WriteQuorum, majority),
     ];
     cluster.call_until_done(FIRST_NODE, &AdminRequest::Set { changes: changes.into() }.into())?;
     cluster.change_setting(Setting::AntiEntropyIntervalMs, 1_000)?;
@@ -89,7 +90,8 @@ fn lose_folders(
     for &node in &victims {
         let index = usize::from(node);
         // A victim with an image returns to it in three of four cases. An image serves only once.
-        let fault = if let Some(image) = images[index].take()
+        let image = images[index].take();
+        let fault = if let Some(image) = image
             && cluster.world.has_image(node)
             && cluster.rng.below(4) > 0
         {
@@ -112,26 +114,26 @@ fn lose_folders(
     Ok(faults)
 }
 
-/// Writes in several rounds, and takes images in between. Returns all writes, and what the image of each node holds of
+/// Writes in several batches, and takes images in between. Returns all writes, and what the image of each node holds of
 /// them. In a third of the runs, a member joins meanwhile.
 fn write_and_take_images(cluster: &mut Cluster) -> Verdict<(Ledger, Vec<Option<Ledger>>)> {
     let mut ledger = Ledger::default();
     let mut images = vec![None; cluster.world.nodes().into()];
-    let round_of_join = cluster.rng.below(3 * ROUNDS_WITH_IMAGES);
+    let batch_of_join = cluster.rng.below(3 * BATCHES_WITH_IMAGES);
 
-    for round in 0..ROUNDS_WITH_IMAGES {
+    for batch in 0..BATCHES_WITH_IMAGES {
         ledger.write_more(cluster)?;
         let_members_save_progress(cluster);
 
-        // A new image replaces the node's earlier one. The chances are 1, 1/2 and 1/3, so each round is equally likely
+        // A new image replaces the node's earlier one. The chances are 1, 1/2 and 1/3, so each batch is equally likely
         // to leave the final image.
         for node in cluster.running() {
-            if cluster.rng.below(round + 1) == 0 {
+            if cluster.rng.below(batch + 1) == 0 {
                 cluster.act(Action::TakeImage { node })?;
                 images[usize::from(node)] = Some(ledger.held_by(cluster, node));
             }
         }
-        if round == round_of_join {
+        if batch == batch_of_join {
             cluster.start_spare(FIRST_NODE)?;
             cluster.wait_until_settled()?;
         }

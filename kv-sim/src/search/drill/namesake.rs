@@ -16,17 +16,17 @@ pub(super) fn during_restart(cluster: &mut Cluster) -> Verdict {
     let node = cluster.any_node();
     let id = cluster.world.node_id(node);
 
-    // The layout tells the two apart by the incarnation of their data folders, and by their addresses.
-    let member = |cluster: &Cluster| -> Verdict<_> {
+    // The layout tells the two apart by their addresses, and by the ids of their data folders (*incarnations*).
+    let identity_in_layout = |cluster: &Cluster| -> Verdict<_> {
         let layout = cluster.layout()?;
         Ok(layout.members.get(&id).map(|member| (member.incarnation, member.address.clone())))
     };
-    let before = member(cluster)?;
+    let before = identity_in_layout(cluster)?;
 
     // One simulated machine plays both the member and its namesake, by swapping its disk and its address.
     let mut other_disk = MemoryDisk::default();
     let mut other_address = "elsewhere:7000".into();
-    let mut swap = |cluster: &mut Cluster| {
+    let mut swap_machines = |cluster: &mut Cluster| {
         let machine = cluster.machine(node);
         mem::swap(&mut machine.disk, &mut other_disk);
         mem::swap(&mut machine.address, &mut other_address);
@@ -36,7 +36,7 @@ pub(super) fn during_restart(cluster: &mut Cluster) -> Verdict {
     cluster.act(Action::Crash { node })?;
     let downtime = Micros::from_millis(cluster.rng.below(10_000));
     cluster.run_for(downtime);
-    swap(cluster);
+    swap_machines(cluster);
     cluster.act(Action::Restart { node })?;
     cluster.wait_until(
         cluster.millis(30_000).plus_latencies(100),
@@ -46,10 +46,10 @@ pub(super) fn during_restart(cluster: &mut Cluster) -> Verdict {
 
     // The member returns.
     cluster.act(Action::Crash { node })?;
-    swap(cluster);
+    swap_machines(cluster);
     cluster.act(Action::Restart { node })?;
     cluster.wait_until_settled()?;
-    require!(member(cluster)? == before, "the member has lost its place");
+    require!(identity_in_layout(cluster)? == before, "the member has lost its place");
     let is_reported = cluster.running().into_iter().any(|other| reports_namesake(cluster, other));
     require!(is_reported, "no member reports the conflict");
 
@@ -57,9 +57,9 @@ pub(super) fn during_restart(cluster: &mut Cluster) -> Verdict {
     cluster.act(Action::Crash { node })?;
     cluster.call_with_retries(&AdminRequest::RemoveMember { node: id, force: true }.into())?;
     cluster.wait_until_settled()?;
-    swap(cluster);
+    swap_machines(cluster);
     cluster.join_one_by_one(&[node])?;
-    let after = member(cluster)?;
+    let after = identity_in_layout(cluster)?;
     require!(after.is_some() && after != before, "the new machine has not replaced the lost one");
     Ok(())
 }

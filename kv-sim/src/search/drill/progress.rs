@@ -23,6 +23,7 @@ use super::calls::describe_failure;
 use super::cluster::Cluster;
 use super::keyspace::{KEYSPACES, get, key, new_role, put};
 use super::{Verdict, require};
+use crate::clients::mixed::one_of;
 use crate::testbed::action::Action;
 
 /// The disk of a leader never finishes another write.
@@ -104,11 +105,15 @@ pub(super) fn rolling_restart(cluster: &mut Cluster) -> Verdict {
 
         // As in a planned stop of a server, the node hands over its work, and answers the requests that it has.
         cluster.world.deliver(node, Input::Stopping);
-        let asked: Vec<u64> =
-            load.open.iter().filter(|sent| sent.node == node).map(|sent| sent.number).collect();
+        let asked: Vec<u64> = load
+            .unchecked
+            .iter()
+            .filter(|sent| sent.node == node)
+            .map(|sent| sent.exchange)
+            .collect();
         load.write_until(cluster, "the node has handed over", |cluster, _| {
             cluster.world.node(node).is_some_and(Node::has_handed_over)
-                && !asked.iter().any(|number| cluster.is_unanswered(*number))
+                && !asked.iter().any(|exchange| cluster.is_unanswered(*exchange))
         })?;
 
         cluster.act(Action::Crash { node })?;
@@ -124,27 +129,28 @@ pub(super) fn rolling_restart(cluster: &mut Cluster) -> Verdict {
 
 /// A new node joins, and a leader is removed, under load. No request to a node that stays may fail.
 pub(super) fn removal_under_load(cluster: &mut Cluster) -> Verdict {
-    let old = cluster.leader(ShardId(0).group())?;
-    let mut load = Load { avoided: Some(old), ..Load::default() };
-    let new = cluster.start_spare(old)?;
-    load.write_until(cluster, "the new node is ready", |cluster, _| cluster.is_ready(new))?;
+    let leaving = cluster.leader(ShardId(0).group())?;
+    let mut load = Load { avoided: Some(leaving), ..Load::default() };
+    let joining = cluster.start_spare(leaving)?;
+    load.write_until(cluster, "the new node is ready", |cluster, _| cluster.is_ready(joining))?;
 
-    let node = cluster.world.node_id(old);
+    let node = cluster.world.node_id(leaving);
     // Like the command line, this repeats the request until it is done.
     for attempt in 0.. {
-        let number = cluster.send(new, AdminRequest::RemoveMember { node, force: false }.into());
+        let exchange =
+            cluster.send(joining, AdminRequest::RemoveMember { node, force: false }.into());
         load.write_until(cluster, "a removal is answered", |cluster, waited_ms| {
-            !cluster.is_unanswered(number) && waited_ms >= 100
+            !cluster.is_unanswered(exchange) && waited_ms >= 100
         })?;
-        match cluster.await_outcome(number)? {
+        match cluster.await_outcome(exchange)? {
             Ok(Reply::Done) => break,
             // The answer need not be `Done`, as long as the member is gone from the layout.
-            _ if cluster.is_removed(old, new) => break,
+            _ if cluster.is_removed(leaving, joining) => break,
             outcome => require!(attempt < 100, "a removal ends with {outcome:?}"),
         }
     }
 
-    cluster.act(Action::Crash { node: old })?;
+    cluster.act(Action::Crash { node: leaving })?;
     load.require_all_succeed(cluster)
 }
 
@@ -165,17 +171,17 @@ pub(super) fn dormant_links(cluster: &mut Cluster) -> Verdict {
     // The nodes that still had a connection to the crashed one get time to see it close.
     cluster.run_for(cluster.latencies(2));
 
-    let keyspace = KEYSPACES[cluster.rng.below(3) as usize];
+    let keyspace = one_of(&KEYSPACES, &mut cluster.rng);
     let mut sent = Vec::new();
     for node in cluster.running() {
         for key in (0..12).map(key) {
-            let number = cluster.send(node, put(keyspace, key, Bytes::new()));
-            sent.push((node, number));
+            let exchange = cluster.send(node, put(keyspace, key, Bytes::new()));
+            sent.push((node, exchange));
         }
     }
 
-    for (node, number) in sent {
-        if let Err(error @ RequestError::Unknown(_)) = cluster.await_outcome(number)? {
+    for (node, exchange) in sent {
+        if let Err(error @ RequestError::Unknown(_)) = cluster.await_outcome(exchange)? {
             return Err(format!("n{} fails in {keyspace:?} with \"{error}\"", node + 1));
         }
     }
@@ -193,58 +199,63 @@ fn require_recovery(cluster: &mut Cluster, faulty: &[u16]) -> Verdict {
             require!(reason.is_none(), "the healthy node n{} is not ready: {reason:?}", node + 1);
         }
 
-        let mut requests = Vec::new();
-        for &node in &healthy {
-            for keyspace in KEYSPACES {
-                for _ in 0..3 {
-                    requests.push((
-                        node,
-                        put(keyspace, key(cluster.rng.any()), cluster.random_value(8)),
-                    ));
-                    requests.push((node, get(keyspace, key(cluster.rng.any()))));
-                }
-            }
-        }
+        let requests = random_writes_and_reads(cluster, &healthy);
         cluster.call_all(requests)?;
         cluster.call_expecting_ok(healthy[0], new_role(&format!("role-{round}")))?;
     }
     Ok(())
 }
 
+/// A few writes and reads of random keys, for each of these nodes and in each keyspace.
+fn random_writes_and_reads(cluster: &mut Cluster, nodes: &[u16]) -> Vec<(u16, Request)> {
+    let mut requests = Vec::new();
+    for &node in nodes {
+        for keyspace in KEYSPACES {
+            for _ in 0..3 {
+                let write = put(keyspace, key(cluster.rng.any()), cluster.random_value(8));
+                let read = get(keyspace, key(cluster.rng.any()));
+                requests.extend([(node, write), (node, read)]);
+            }
+        }
+    }
+    requests
+}
+
 /// Clients that write to all keyspaces through the nodes that are ready.
 #[derive(Default)]
 struct Load {
     /// The requests whose outcomes have not been checked yet.
-    open: Vec<Sent>,
+    unchecked: Vec<Sent>,
     /// A node that gets no requests, because it is about to be removed.
     avoided: Option<u16>,
 }
 
 struct Sent {
-    number: u64,
+    /// The number by which the cluster gives the outcome.
+    exchange: u64,
     node: u16,
     request: Request,
 }
 
 impl Load {
-    /// Sends requests until a condition holds. `holds` gets the cluster and the milliseconds since this call. `what`
-    /// describes the condition.
+    /// Sends requests until `is_done`, which gets the cluster and the milliseconds since this call. `what` describes
+    /// that condition.
     fn write_until(
         &mut self,
         cluster: &mut Cluster,
         what: &str,
-        holds: impl Fn(&Cluster, u64) -> bool,
+        is_done: impl Fn(&Cluster, u64) -> bool,
     ) -> Verdict {
         let start = cluster.world.now();
         let limit = start + cluster.millis(20_000).plus_latencies(400);
-        while !holds(cluster, (cluster.world.now() - start).as_millis()) {
+        while !is_done(cluster, (cluster.world.now() - start).as_millis()) {
             require!(cluster.world.now() < limit, "it takes too long until {what}");
             for keyspace in KEYSPACES {
                 let node = cluster.any_node();
                 let request = put(keyspace, key(cluster.rng.any()), cluster.random_value(8));
                 if cluster.is_ready(node) && self.avoided != Some(node) {
-                    let number = cluster.send(node, request.clone());
-                    self.open.push(Sent { number, node, request });
+                    let exchange = cluster.send(node, request.clone());
+                    self.unchecked.push(Sent { exchange, node, request });
                 }
             }
             // The pause is 2 ms plus half a latency.
@@ -255,8 +266,8 @@ impl Load {
 
     /// Requires that all requests succeed. Like a server, this repeats one that was refused and has changed nothing.
     fn require_all_succeed(&mut self, cluster: &mut Cluster) -> Verdict {
-        for Sent { number, node, request } in core::mem::take(&mut self.open) {
-            match cluster.await_outcome(number)? {
+        for Sent { exchange, node, request } in core::mem::take(&mut self.unchecked) {
+            match cluster.await_outcome(exchange)? {
                 Ok(_) => {}
                 Err(RequestError::Unavailable(_)) => {
                     drop(cluster.call_expecting_ok(node, request)?)

@@ -32,10 +32,15 @@ fn miss_user(
     cluster.act(fault.clone())?;
     cluster.run_for(cluster.millis(10_000).plus_latencies(30));
 
-    // The key signs the user's tokens. Nobody logs in here, so any bytes will do.
-    let key = Hidden([7; 32]);
-    let user =
-        AuthChange::User { name: name.into(), password: None, key, roles: None, is_new: true };
+    // Nobody logs in here, so any bytes will do to sign the user's tokens.
+    let token_key = Hidden([7; 32]);
+    let user = AuthChange::User {
+        name: name.into(),
+        password: None,
+        key: token_key,
+        roles: None,
+        is_new: true,
+    };
     let other = (node + 1) % cluster.setup.nodes;
     cluster.call_until_done(other, &AdminRequest::ChangeAuth(user).into())?;
 
@@ -51,7 +56,8 @@ fn miss_user(
         // Run event by event until the node reaches a member besides itself, so that the check below comes at once.
         let limit = cluster.world.now() + cluster.millis(30_000).plus_latencies(100);
         while cluster.world.view(node).is_some_and(|view| view.reachable().len() == 1) {
-            require!(cluster.world.step() < limit, "n{} stays alone", node + 1);
+            let time_after_step = cluster.world.step();
+            require!(time_after_step < limit, "n{} stays alone", node + 1);
         }
     }
 

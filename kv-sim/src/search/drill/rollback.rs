@@ -31,7 +31,8 @@ pub(super) type WrittenKey = (Keyspace, Bytes);
 
 /// A node loses writes that it has coordinated, while the others run. In some runs, an upgrade is not finalized yet.
 pub(super) fn among_witnesses(cluster: &mut Cluster) -> Verdict {
-    if cluster.rng.below(3) == 0 {
+    let is_during_upgrade = cluster.rng.below(3) == 0;
+    if is_during_upgrade {
         start_over_with_unfinalized_upgrade(cluster)?;
     }
 
@@ -102,9 +103,9 @@ pub(super) fn without_witness(cluster: &mut Cluster) -> Verdict {
     let_raft_groups_rest(cluster);
     cluster.act(Action::TakeImage { node })?;
 
-    let is_shared = |key: Bytes| layout.owners(layout.ring.partition_of(&key))[..2] == owners[..2];
+    let is_on_both = |key: Bytes| layout.owners(layout.ring.partition_of(&key))[..2] == owners[..2];
     let mut shared_keys = SharedKeys {
-        eventual: (EARLIER_KEYS_MAX..).filter(|number| is_shared(key(*number))),
+        eventual: (EARLIER_KEYS_MAX..).filter(|number| is_on_both(key(*number))),
         causal: shared_causal_keys(cluster, [node, witness]).into_iter(),
     };
     written.extend(shared_keys.write_some_through(cluster, node)?);
@@ -148,12 +149,12 @@ fn require_causal_read_alone(cluster: &mut Cluster, node: u16) -> Verdict {
 }
 
 /// The numbers of the unused keys that both a node and its witness replicate.
-struct SharedKeys<E> {
-    eventual: E,
+struct SharedKeys<Numbers> {
+    eventual: Numbers,
     causal: vec::IntoIter<u64>,
 }
 
-impl<E: Iterator<Item = u64>> SharedKeys<E> {
+impl<Numbers: Iterator<Item = u64>> SharedKeys<Numbers> {
     /// Writes the next few keys, deletes some of them, and lets time pass. Returns the keys that remain.
     fn write_some_through(&mut self, cluster: &mut Cluster, node: u16) -> Verdict<Vec<WrittenKey>> {
         let eventual = self.eventual.by_ref().take(8);
@@ -162,9 +163,9 @@ impl<E: Iterator<Item = u64>> SharedKeys<E> {
         kept.extend(write_keys_through(cluster, node, &[Keyspace::Causal], causal)?);
 
         // Tombstones make a node tell the other owners how far its writes have got.
-        let to_delete = self.eventual.by_ref().take(8);
-        for (keyspace, key) in write_keys_through(cluster, node, &[Keyspace::Eventual], to_delete)?
-        {
+        let unused = self.eventual.by_ref().take(8);
+        let to_delete = write_keys_through(cluster, node, &[Keyspace::Eventual], unused)?;
+        for (keyspace, key) in to_delete {
             cluster.call_expecting_ok(node, delete(keyspace, key))?;
         }
         cluster.run_for(cluster.millis(10_000).plus_latencies(120));
@@ -174,11 +175,11 @@ impl<E: Iterator<Item = u64>> SharedKeys<E> {
 
 /// The numbers of some causal keys that these two nodes and a third one replicate, if there are any.
 fn shared_causal_keys(cluster: &Cluster, nodes: [u16; 2]) -> Vec<u64> {
-    let is_shared = |number: &u64| {
+    let is_on_both = |number: &u64| {
         let replicas = cluster.world.replicas(Keyspace::Causal, &key(*number));
         replicas.len() > 2 && nodes.iter().all(|node| replicas.contains(node))
     };
-    (0..100).filter(is_shared).collect()
+    (0..100).filter(is_on_both).collect()
 }
 
 /// Writes the keys with these numbers through one node. Each key is its own value.

@@ -11,12 +11,16 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use kv_core::cluster::health::{Diagnosis, Presence, Problem};
 use kv_core::model::causality::partition_of;
+use kv_core::model::request::Request;
+use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::Setting;
+use kv_core::model::time::Mono;
 
 use super::cluster::Cluster;
 use super::healthy::require_harmless_advice;
 use super::keyspace::{KEYSPACES, get, key, new_role, put};
 use super::{Verdict, require};
+use crate::clients::mixed::one_of;
 use crate::testbed::action::Action;
 
 /// How many broken states of each cluster are checked.
@@ -41,13 +45,13 @@ pub(super) fn random_states(cluster: &mut Cluster) -> Verdict {
     for _ in 0..STATES {
         cluster.world = healthy.clone();
         let observer = break_something(cluster)?;
-        let before = probe_parts(cluster)?;
+        let before = working_parts(cluster)?;
         let diagnosis = cluster.world.diagnosis(observer).ok_or("a member gives no diagnosis")?;
         require_true_diagnosis(cluster, &diagnosis, &before)?;
 
         let node = cluster.any_node();
         cluster.act(Action::Crash { node })?;
-        let after = probe_parts(cluster)?;
+        let after = working_parts(cluster)?;
         let lost = Vec::from_iter(before.difference(&after));
 
         // The diagnosis also calls a member needed if parts that are already down cannot return without it. Stopping
@@ -95,7 +99,7 @@ fn require_true_diagnosis(
 fn break_something(cluster: &mut Cluster) -> Verdict<u16> {
     for setting in [Setting::ReadQuorum, Setting::WriteQuorum] {
         // Mostly 2, and sometimes one of the extremes.
-        let quorum = [1, 2, 2, 2, 3][cluster.rng.below(5) as usize];
+        let quorum = one_of(&[1, 2, 2, 2, 3], &mut cluster.rng);
         cluster.change_setting(setting, quorum)?;
     }
     for _ in 0..cluster.rng.below(3) {
@@ -116,11 +120,26 @@ fn break_something(cluster: &mut Cluster) -> Verdict<u16> {
 }
 
 /// Lets the cluster notice its faults. Returns the parts that then serve a request through some node.
-fn probe_parts(cluster: &mut Cluster) -> Verdict<BTreeSet<Part>> {
+fn working_parts(cluster: &mut Cluster) -> Verdict<BTreeSet<Part>> {
     cluster.run_for(cluster.millis(20_000).plus_latencies(60));
     let mut working = BTreeSet::new();
     let Ok(layout) = cluster.layout() else { return Ok(working) };
+    let requests = request_for_each_part(&layout, cluster.world.now());
 
+    // Each node gets the requests that no earlier node has served.
+    for node in cluster.running() {
+        let unserved = requests.iter().filter(|(part, _)| !working.contains(*part));
+        let sent = unserved.map(|(part, request)| (*part, cluster.send(node, request.clone())));
+        for (part, exchange) in Vec::from_iter(sent) {
+            if cluster.await_outcome(exchange)?.is_ok() {
+                working.insert(part);
+            }
+        }
+    }
+    Ok(working)
+}
+
+fn request_for_each_part(layout: &Layout, now: Mono) -> BTreeMap<Part, Request> {
     // Many keys are tried, to find one for each part.
     let mut requests = BTreeMap::new();
     for key in (0..400).map(key) {
@@ -140,18 +159,7 @@ fn probe_parts(cluster: &mut Cluster) -> Verdict<BTreeSet<Part>> {
         }
     }
     let metadata = Part { service: METADATA_SERVICE, number: 0, is_write: true };
-    // Creating a role is a write to the metadata group. The time in its name makes it a new role in each probe.
-    requests.insert(metadata, new_role(&alloc::format!("r{}", cluster.world.now().0)));
-
-    // Each node gets the requests that no earlier node has served.
-    for node in cluster.running() {
-        let unserved = requests.iter().filter(|(part, _)| !working.contains(*part));
-        let sent = unserved.map(|(part, request)| (*part, cluster.send(node, request.clone())));
-        for (part, number) in Vec::from_iter(sent) {
-            if cluster.await_outcome(number)?.is_ok() {
-                working.insert(part);
-            }
-        }
-    }
-    Ok(working)
+    // Creating a role is a write to the metadata group. The time in its name makes it a new role each time.
+    requests.insert(metadata, new_role(&alloc::format!("r{}", now.0)));
+    requests
 }

@@ -64,14 +64,14 @@ pub(super) fn strong_model(cluster: &mut Cluster) -> Verdict {
         {
             cluster.act(Action::Restart { node })?;
         }
-        for number in sent {
-            let _may_fail = cluster.await_outcome(number?)?;
+        for exchange in sent {
+            let _may_fail = cluster.await_outcome(exchange?)?;
         }
     }
 
     cluster.wait_until_settled()?;
     read_all_changes(cluster, &mut watcher)?;
-    expire_many(cluster)?;
+    delete_many_expired_keys(cluster)?;
 
     // All lifetimes end, and the shard removes their values.
     cluster.run_for(cluster.millis(15_000).plus_latencies(10));
@@ -146,11 +146,11 @@ pub(super) fn scan_past_tombstones(cluster: &mut Cluster) -> Verdict {
 
 /// The owners of a partition crash and return in turn, twice, under mixed load. A watch of `eventual` must go on.
 pub(super) fn watch_across_restarts(cluster: &mut Cluster) -> Verdict {
-    // The watch polls one member after the other. `two_polls` is the time in which it polls each member twice.
+    // The watch polls one member after the other. In one *cycle*, it polls each member once.
     let per_member = cluster.millis(100).plus_latencies(2);
-    let two_polls = Micros(per_member.0 * 2 * u64::from(cluster.setup.nodes));
+    let two_cycles = Micros(per_member.0 * 2 * u64::from(cluster.setup.nodes));
     cluster.act(Action::MixedClients(true))?;
-    cluster.run_for(two_polls);
+    cluster.run_for(two_cycles);
 
     for owner in cluster.layout()?.owners(PartitionId(0)).repeat(2) {
         let node = cluster.index_of(owner);
@@ -158,11 +158,11 @@ pub(super) fn watch_across_restarts(cluster: &mut Cluster) -> Verdict {
         cluster.run_for(cluster.millis(500).plus_latencies(4));
         cluster.act(Action::Restart { node })?;
         cluster.wait_until_settled()?;
-        cluster.run_for(Micros(2 * two_polls.0));
+        cluster.run_for(Micros(2 * two_cycles.0));
     }
 
     let healthy_since = cluster.world.now();
-    cluster.run_for(Micros(two_polls.0 + cluster.millis(2_000).plus_latencies(20).0));
+    cluster.run_for(Micros(two_cycles.0 + cluster.millis(2_000).plus_latencies(20).0));
     let history = check_history(cluster, healthy_since)?;
     require!(!watches::has_ended(&history), "the watch has ended");
     Ok(())
@@ -183,8 +183,8 @@ fn check_history(cluster: &Cluster, healthy_since: Mono) -> Verdict<History> {
 /// Lets a watcher ask for changes until there are no more. `check_history` later compares them with the model.
 fn read_all_changes(cluster: &mut Cluster, watcher: &mut Watcher) -> Verdict {
     for _ in 0..100 {
-        let number = cluster.send_next(watcher)?;
-        let outcome = cluster.await_outcome(number)?;
+        let exchange = cluster.send_next(watcher)?;
+        let outcome = cluster.await_outcome(exchange)?;
         watcher.take_answer(&outcome);
         match outcome {
             Ok(Reply::Strong(StrongReply::Changes { changes, .. })) if changes.is_empty() => {
@@ -199,7 +199,7 @@ fn read_all_changes(cluster: &mut Cluster, watcher: &mut Watcher) -> Verdict {
 
 /// Writes many keys that live for 1 ms, and deletes them 1.5 ms later. By then they have expired, but the shard still
 /// stores some of them.
-fn expire_many(cluster: &mut Cluster) -> Verdict {
+fn delete_many_expired_keys(cluster: &mut Cluster) -> Verdict {
     let leader = cluster.leader(shard(&cluster.world).group())?;
     let put = Change::Put { value: Bytes::new(), ttl: Some(Micros(1_000)) };
     let mut sent = Vec::new();
@@ -211,8 +211,8 @@ fn expire_many(cluster: &mut Cluster) -> Verdict {
         cluster.run_for(Micros(1_500));
     }
 
-    for number in sent {
-        let _may_fail = cluster.await_outcome(number)?;
+    for exchange in sent {
+        let _may_fail = cluster.await_outcome(exchange)?;
     }
     Ok(())
 }
@@ -234,9 +234,12 @@ fn require_no_lifetimes(cluster: &mut Cluster) -> Verdict {
             return Err(format!("a scan is answered with {reply:?}"));
         };
 
-        let left =
+        let with_lifetime =
             records.iter().find(|(_, record)| record.lease.is_some() || record.ttl.is_some());
-        require!(left.is_none(), "all lifetimes should have ended, but there is {left:?}");
+        require!(
+            with_lifetime.is_none(),
+            "all lifetimes should have ended, but there is {with_lifetime:?}"
+        );
         if next.is_none() {
             return Ok(());
         }

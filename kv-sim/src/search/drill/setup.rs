@@ -34,20 +34,18 @@ pub(super) struct Setup {
 
 impl Setup {
     pub(super) fn of(seed: u64) -> Self {
-        let mut rng = RandomSource::Drill.generator(seed);
-        // A choice that is listed twice is twice as likely.
-        let mut one_of = |choices: &[u16]| one_of(choices, &mut rng);
-        // With 13 nodes, gossip works as in large clusters.
-        let nodes = one_of(&[3, 3, 4, 5, 5, 6, 7, 13]);
+        let rng = &mut RandomSource::Drill.generator(seed);
+        // A choice that is listed twice is twice as likely. With 13 nodes, gossip works as in large clusters.
+        let nodes: u16 = one_of(&[3, 3, 4, 5, 5, 6, 7, 13], rng);
         Self {
             seed,
             nodes,
-            zoned: one_of(&[0, 1, 1]) == 1,
-            weighted: one_of(&[0, 0, 1]) == 1,
+            zoned: one_of(&[false, true, true], rng),
+            weighted: one_of(&[false, false, true], rng),
             partitions: 16,
-            shards: one_of(&[1, 2, 5]).into(),
-            causal_shards: one_of(&[1, nodes / 3, nodes / 2]).into(),
-            latency_ms: one_of(&[1, 1, 5, 40, 150, 300]).into(),
+            shards: one_of(&[1, 2, 5], rng),
+            causal_shards: one_of(&[1, nodes / 3, nodes / 2], rng).into(),
+            latency_ms: one_of(&[1, 1, 5, 40, 150, 300], rng),
         }
     }
 

@@ -17,6 +17,7 @@ use kv_core::node::metadata::METADATA;
 use super::cluster::Cluster;
 use super::keyspace::{ValueBytes, delete, key, new_role, put, replicas, stores};
 use super::{Verdict, require};
+use crate::clients::mixed::one_of;
 use crate::testbed::action::Action;
 
 const KEYS: u64 = 200;
@@ -44,7 +45,8 @@ pub(super) fn catching_up(cluster: &mut Cluster) -> Verdict {
     cluster.act(Action::Restart { node })?;
     let limit = cluster.world.now() + cluster.millis(10_000).plus_latencies(60);
     while !cluster.is_ready(node) {
-        require!(cluster.world.step() < limit, "n{} does not become ready", node + 1);
+        let time_after_step = cluster.world.step();
+        require!(time_after_step < limit, "n{} does not become ready", node + 1);
     }
 
     // The node is ready now. If it votes in the metadata group, it must have applied all that the leader had committed.
@@ -68,27 +70,29 @@ pub(super) fn catching_up(cluster: &mut Cluster) -> Verdict {
 
 /// A node takes writes and deletes while it is cut off. A complete scan reflects them, or names a missing member.
 pub(super) fn backup(cluster: &mut Cluster) -> Verdict {
-    let keyspace = [Keyspace::Eventual, Keyspace::Causal][cluster.rng.below(2) as usize];
+    let keyspace = one_of(&[Keyspace::Eventual, Keyspace::Causal], &mut cluster.rng);
     cluster.put_keys(keyspace, 0..KEYS / 2, ValueBytes(20))?;
     // With quorums of one, even a lone node takes writes.
     cluster.change_setting(Setting::ReadQuorum, 1)?;
     cluster.change_setting(Setting::WriteQuorum, 1)?;
     cluster.run_for(cluster.millis(1_000).plus_latencies(4));
 
-    let lonely = cluster.any_node();
-    let other = (lonely + 1) % cluster.setup.nodes;
-    cluster.act(cluster.isolation_of(lonely))?;
+    let isolated = cluster.any_node();
+    let other = (isolated + 1) % cluster.setup.nodes;
+    cluster.act(cluster.isolation_of(isolated))?;
     cluster.run_for(cluster.millis(10_000).plus_latencies(10));
 
-    // The even keys are deleted, and the odd ones are written.
-    let change = |number: u64| match number % 2 {
-        0 => delete(keyspace, key(number)),
-        _ => put(keyspace, key(number), Bytes::new()),
+    let change = |number: u64| {
+        if is_put(number) {
+            put(keyspace, key(number), Bytes::new())
+        } else {
+            delete(keyspace, key(number))
+        }
     };
-    let sent: Vec<u64> = (0..KEYS).map(|number| cluster.send(lonely, change(number))).collect();
+    let sent: Vec<u64> = (0..KEYS).map(|number| cluster.send(isolated, change(number))).collect();
     let mut acknowledged = Vec::new();
-    for (number, request) in (0..).zip(sent) {
-        if cluster.await_outcome(request)?.is_ok() {
+    for (number, exchange) in (0..).zip(sent) {
+        if cluster.await_outcome(exchange)?.is_ok() {
             acknowledged.push(number);
         }
     }
@@ -97,18 +101,29 @@ pub(super) fn backup(cluster: &mut Cluster) -> Verdict {
     let stale = cluster.scan(other, keyspace, Coverage::Reachable)?;
     let is_stale = stale.as_ref().is_ok_and(|keys| keys.len() as u64 == KEYS / 2);
     require!(is_stale, "a stale scan gives {stale:?}");
+    require_complete_scan(cluster, other, keyspace, &acknowledged)
+}
 
-    // The first complete scan runs during the partition, and may fail only by naming a missing replica. Then the
-    // partition is healed, and the scan is repeated until it succeeds.
+/// Whether the isolated node puts the key with this number. It deletes the others.
+fn is_put(number: u64) -> bool {
+    !number.is_multiple_of(2)
+}
+
+/// Requires that a complete scan at `node` shows the changes of the keys whose numbers are in `acknowledged`.
+///
+/// The first attempt runs during the partition, and may fail only by naming a missing replica. Then the partition is
+/// healed, and the scan is repeated until it succeeds.
+fn require_complete_scan(
+    cluster: &mut Cluster,
+    node: u16,
+    keyspace: Keyspace,
+    acknowledged: &[u64],
+) -> Verdict {
     let limit = cluster.world.now() + cluster.millis(20_000).plus_latencies(100);
     for attempt in 0.. {
-        match cluster.scan(other, keyspace, Coverage::Complete)? {
+        match cluster.scan(node, keyspace, Coverage::Complete)? {
             Ok(keys) => {
-                // A key that was written must be listed, and one that was deleted must not.
-                let is_missed = |number: &&u64| {
-                    let was_written = *number % 2 == 1;
-                    keys.contains(&key(**number)) != was_written
-                };
+                let is_missed = |number: &&u64| keys.contains(&key(**number)) != is_put(**number);
                 let missed = acknowledged.iter().filter(is_missed).count();
                 require!(missed == 0, "a complete scan of {keyspace:?} misses {missed} changes");
                 break;

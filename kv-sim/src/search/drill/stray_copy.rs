@@ -10,14 +10,13 @@ use super::repair::let_members_save_progress;
 use super::{Verdict, require};
 use crate::testbed::action::Action;
 
-/// A second cluster, `test`, runs on copies of all folders, as an operator might make them for a test. Then some of
-/// these copies take the places of their originals. They must halt, and must not be mistaken for outdated
-/// folders.
+/// A second cluster runs on copies of all folders, as an operator might make them for a test. Then some of these copies
+/// take the places of their originals. They must halt, and must not be mistaken for outdated folders.
 pub(super) fn in_place_of_original(cluster: &mut Cluster) -> Verdict {
     let nodes = cluster.running();
     let mut ledger = Ledger::default();
     restart_all_and_write(cluster, &mut ledger)?;
-    let mut test = Cluster {
+    let mut test_cluster = Cluster {
         world: cluster.world.clone(),
         setup: cluster.setup.clone(),
         rng: cluster.rng.clone(),
@@ -27,16 +26,16 @@ pub(super) fn in_place_of_original(cluster: &mut Cluster) -> Verdict {
     for &node in &nodes {
         cluster.machine(node).reseed();
     }
-    // `test` began with a clone of the drill's generator. One extra draw puts the two out of step.
-    let _skipped_draw = test.rng.any();
-    restart_all_and_write(&mut test, &mut ledger.clone())?;
+    // `test_cluster` began with a clone of the drill's generator. One extra draw puts the two out of step.
+    let _skipped_draw = test_cluster.rng.any();
+    restart_all_and_write(&mut test_cluster, &mut ledger.clone())?;
     restart_all_and_write(cluster, &mut ledger)?;
 
     // A minority of the nodes starts on the folders of the test cluster. They must halt, and disturb nobody.
     let stray_count = cluster.rng.between(1, (nodes.len() as u64 - 1) / 2) as usize;
     let strays = &nodes[..stray_count];
-    test.crash_each(strays)?;
-    swap_folders(cluster, &mut test, strays)?;
+    test_cluster.crash_each(strays)?;
+    swap_folders(cluster, &mut test_cluster, strays)?;
     let_members_notice(cluster);
     for &node in &nodes {
         let halt = cluster.world.node(node).and_then(Node::halt_cause);
@@ -46,19 +45,19 @@ pub(super) fn in_place_of_original(cluster: &mut Cluster) -> Verdict {
         require!(!cluster.has_renewed_folder(node), "n{} renews its folder", node + 1);
     }
 
-    // A stray copy may halt before the other members have heard of it, so the status need not name it. But a status
-    // that has named it must keep doing so after the copy has stopped.
+    // A stray copy may halt before the other members have heard of it, so the status need not report it. But a
+    // status that has reported it must keep doing so after the copy has stopped.
     let observer = nodes[stray_count];
-    let was_named = reports_strays(cluster, observer);
+    let was_reported = reports_strays(cluster, observer);
     cluster.crash_each(strays)?;
     let_members_notice(cluster);
     require!(
-        was_named == reports_strays(cluster, observer),
+        was_reported == reports_strays(cluster, observer),
         "the status forgets a copy that has stopped"
     );
 
     // The original folders return.
-    swap_folders(cluster, &mut test, strays)?;
+    swap_folders(cluster, &mut test_cluster, strays)?;
     cluster.wait_until_settled()?;
     ledger.require_all(cluster)
 }

@@ -22,19 +22,20 @@ use crate::testbed::action::{Action, ClientOperation, Verb};
 
 const KEYS: u64 = 16;
 
+const NO_TTL: Option<Micros> = None;
+
 const HOUR_MICROS: i64 = 3_600_000_000;
 
 /// The clock of one node jumps by an hour, between two sets of writes with a lifetime.
 pub(super) fn wrong_clock(cluster: &mut Cluster) -> Verdict {
     let ttl = Micros::from_millis(60_000);
-    // A node can tell that its clock is wrong only once it has heard the time from two others.
-    cluster.run_for(Micros::from_millis(3_000));
+    let_nodes_compare_clocks(cluster);
     let node = cluster.any_node();
     let start = cluster.world.now();
     let by = if cluster.rng.below(3) == 0 { -HOUR_MICROS } else { HOUR_MICROS };
 
     let writes = |numbers: Range<u64>| {
-        numbers.flat_map(|number| expiring_puts(number, ttl)).map(|put| (node, put)).collect()
+        numbers.flat_map(|number| expiring_puts(key(number), ttl)).map(|put| (node, put)).collect()
     };
     cluster.call_all(writes(0..KEYS / 2))?;
     cluster.act(Action::Jump { node, by })?;
@@ -65,38 +66,46 @@ pub(super) fn wrong_clock(cluster: &mut Cluster) -> Verdict {
 /// Values expire beside others that stay, while one node is down and one clock is an hour ahead. All owners must end up
 /// with exactly the values that stay.
 pub(super) fn expired_siblings(cluster: &mut Cluster) -> Verdict {
-    let away = cluster.any_node();
-    let wrong_clock = cluster.any_node();
+    let absent = cluster.any_node();
+    let node_with_wrong_clock = cluster.any_node();
     let short = Micros::from_millis(cluster.rng.between(1, 10_000));
-    let long = Micros::from_millis(1_800_000);
     // Half an hour outlasts the drill. But by the clock that is an hour ahead, this lifetime is already over.
-
-    // A node can tell that its clock is wrong only once it has heard the time from two others.
-    cluster.run_for(Micros::from_millis(3_000));
-    put_all(cluster, "replaced", &Basis::ReadFirst, None)?;
-    cluster.act(Action::Crash { node: away })?;
-    cluster.run_for(cluster.millis(5_000).plus_latencies(10));
+    let long = Micros::from_millis(1_800_000);
 
     // With `ReadFirst`, a write replaces the values before it. With an empty context, it becomes their sibling.
-    let beside = Basis::Context(Context::default());
-    put_all(cluster, "short", &Basis::ReadFirst, Some(short))?;
-    put_all(cluster, "long", &beside, Some(long))?;
-    put_all(cluster, "lasting", &beside, None)?;
-    cluster.act(Action::Jump { node: wrong_clock, by: HOUR_MICROS })?;
+    let replacing = Basis::ReadFirst;
+    let as_sibling = Basis::Context(Context::default());
+
+    let_nodes_compare_clocks(cluster);
+    put_all(cluster, "replaced", &replacing, NO_TTL)?;
+    cluster.act(Action::Crash { node: absent })?;
+    cluster.run_for(cluster.millis(5_000).plus_latencies(10));
+
+    put_all(cluster, "short", &replacing, Some(short))?;
+    put_all(cluster, "long", &as_sibling, Some(long))?;
+    put_all(cluster, "lasting", &as_sibling, NO_TTL)?;
+    cluster.act(Action::Jump { node: node_with_wrong_clock, by: HOUR_MICROS })?;
 
     // The node returns before, while or after the others remove the expired values.
     let absence = Micros::from_millis(cluster.rng.below(30_000));
     cluster.run_for(absence);
-    cluster.act(Action::Restart { node: away })?;
-    put_all(cluster, "lasting", &beside, None)?;
+    cluster.act(Action::Restart { node: absent })?;
+    put_all(cluster, "lasting", &as_sibling, NO_TTL)?;
 
     let limit = cluster.millis(120_000).plus_latencies(100);
     cluster.wait_until(limit, "all owners store exactly the values that stay", |cluster| {
         (0..KEYS).map(key).all(|key| {
             let owners = cluster.world.replicas(Keyspace::Eventual, &key);
-            owners.into_iter().all(|owner| stored(cluster, owner, &key) == ["lasting", "long"])
+            owners
+                .into_iter()
+                .all(|owner| stored_values(cluster, owner, &key) == ["lasting", "long"])
         })
     })
+}
+
+/// A node can tell that its clock is wrong only once it has heard the time from two others.
+fn let_nodes_compare_clocks(cluster: &mut Cluster) {
+    cluster.run_for(Micros::from_millis(3_000));
 }
 
 /// Writes a value to all keys of `eventual`.
@@ -115,7 +124,7 @@ fn put_all(
 }
 
 /// The different values that a node stores under a key, expired or not, in alphabetical order.
-fn stored(cluster: &Cluster, node: u16, key: &[u8]) -> Vec<Bytes> {
+fn stored_values(cluster: &Cluster, node: u16, key: &[u8]) -> Vec<Bytes> {
     let object = cluster.world.object(node, key).unwrap_or_default();
     let values: BTreeSet<Bytes> =
         object.siblings().filter_map(|(_, sibling)| sibling.value.clone()).collect();
@@ -126,7 +135,7 @@ fn stored(cluster: &Cluster, node: u16, key: &[u8]) -> Vec<Bytes> {
 pub(super) fn across_leaders(cluster: &mut Cluster) -> Verdict {
     let ttl = Micros::from_millis(30_000);
     let group = cluster.layout()?.shard_of(&key(0)).ok_or("there are no shards")?.group();
-    let [_in_eventual, put] = expiring_puts(0, ttl);
+    let [_in_eventual, put] = expiring_puts(key(0), ttl);
     let node = cluster.any_node();
     let start = cluster.world.now();
     cluster.call_expecting_ok(node, put)?;
@@ -155,19 +164,21 @@ pub(super) fn across_leaders(cluster: &mut Cluster) -> Verdict {
     // somewhere between `start` and `written`. So the early check counts from `start`, and the late one from `written`.
     let early = start + Micros(ttl.0 - cluster.millis(100).plus_latencies(8).0);
     let late = written + ttl + Micros(extension);
-    for (at, expected) in [(early, true), (late, false)] {
+    for (at, must_exist) in [(early, true), (late, false)] {
         cluster.run_until(at);
         let node = cluster.any_node();
         let found = value_in(&cluster.call_expecting_ok(node, get(Keyspace::Strong, key(0)))?);
         let age = at - written;
-        require!(found.is_some() == expected, "{age} after a write for {ttl}, there is {found:?}");
+        require!(
+            found.is_some() == must_exist,
+            "{age} after a write for {ttl}, there is {found:?}"
+        );
     }
     Ok(())
 }
 
 /// Writes of a key with a lifetime, in `eventual` and in `strong`.
-fn expiring_puts(number: u64, ttl: Micros) -> [Request; 2] {
-    let key = key(number);
+fn expiring_puts(key: Bytes, ttl: Micros) -> [Request; 2] {
     let value = Bytes::from_static(b"v");
     let strong = ClientOperation::strong(key.clone(), Verb::PutFor(value.clone(), ttl));
     let options = QuorumOptions { ttl: Some(ttl), ..QuorumOptions::default() };

@@ -81,10 +81,10 @@ impl Load {
         Ok(slowest)
     }
 
-    /// Requires that all writes reach all their replicas in the end, including the one that was bad.
+    /// Requires that all writes reach all their replicas in the end, including the one with the fault.
     pub(super) fn require_copies(&self, cluster: &mut Cluster) -> Verdict {
         let layout = cluster.layout()?;
-        let is_complete = |cluster: &Cluster, keyspace: Keyspace, key: &Bytes| {
+        let has_all_copies = |cluster: &Cluster, keyspace: Keyspace, key: &Bytes| {
             replicas(&layout, keyspace, key)
                 .iter()
                 .all(|node| stores(cluster, keyspace, *node, key))
@@ -92,7 +92,7 @@ impl Load {
         for keyspace in KEYSPACES {
             let what = format!("all writes in {keyspace:?} have all their copies");
             cluster.wait_until(cluster.millis(60_000).plus_latencies(200), &what, |cluster| {
-                self.keys.iter().rev().all(|key| is_complete(cluster, keyspace, key))
+                self.keys.iter().rev().all(|key| has_all_copies(cluster, keyspace, key))
             })?;
         }
         Ok(())

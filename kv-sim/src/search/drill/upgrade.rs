@@ -29,6 +29,10 @@ use crate::testbed::machine;
 const OLD: ClusterVersion = ClusterVersion::OLDEST;
 const NEW: ClusterVersion = ClusterVersion::NEWEST;
 
+/// The number of a write in its session.
+#[derive(Clone, Copy)]
+struct Seq(u64);
+
 const SESSION_KEY: &str = "in a session";
 
 /// Nodes crash, and return with either release, while links are cut. Then all are upgraded, and that is finalized.
@@ -37,19 +41,19 @@ pub(super) fn rolling(cluster: &mut Cluster) -> Verdict {
     let nodes = cluster.setup.nodes;
     let mut written = Vec::new();
 
-    // One node keeps the old release during these rounds, so the upgrade cannot be finalized.
-    let last = cluster.any_node();
+    // One node, the *laggard*, keeps the old release during these rounds, so the upgrade cannot be finalized.
+    let laggard = cluster.any_node();
     for round in 0..8 {
-        // Any node other than `last` changes its release.
+        // Any node other than `laggard` changes its release.
         let distance = 1 + cluster.rng.below(u64::from(nodes) - 1) as u16;
-        let node = (last + distance) % nodes;
+        let node = (laggard + distance) % nodes;
         // The first round upgrades a node. Later, one round in three gives a node the old release.
         let release = if round > 0 && cluster.rng.below(3) == 0 { OLD } else { NEW };
-        cluster.act(Action::Cut { from: last, to: node })?;
+        cluster.act(Action::Cut { from: laggard, to: node })?;
         restart_with_release(cluster, node, release)?;
         write_new_keys(cluster, &mut written)?;
         let session = open_session(cluster)?;
-        cluster.call_with_retries(&put_in_session(&session, 1, "mixed"))?;
+        cluster.call_with_retries(&put_in_session(&session, Seq(1), "mixed"))?;
 
         cluster.act(Action::Heal)?;
         let outcome = cluster.call(node, AdminRequest::FinalizeUpgrade.into())?;
@@ -60,25 +64,28 @@ pub(super) fn rolling(cluster: &mut Cluster) -> Verdict {
     }
 
     // All nodes get the new release, and a session goes on across the finalization.
-    for node in (0..nodes).filter(|node| *node != last) {
+    for node in (0..nodes).filter(|node| *node != laggard) {
         restart_with_release(cluster, node, NEW)?;
     }
-    restart_with_release(cluster, last, NEW)?;
+    restart_with_release(cluster, laggard, NEW)?;
     let session = open_session(cluster)?;
-    let first_answer = cluster.call_with_retries(&put_in_session(&session, 1, "before"))?;
+    let first_answer = cluster.call_with_retries(&put_in_session(&session, Seq(1), "before"))?;
     finalize(cluster)?;
     continue_session(cluster, &session, &first_answer)?;
     write_new_keys(cluster, &mut written)?;
 
-    let unknown = cluster.world.monitor().misunderstood();
-    require!(unknown.is_none(), "a release was sent a message that it does not know: {unknown:?}");
+    let misunderstood = cluster.world.monitor().misunderstood();
+    require!(
+        misunderstood.is_none(),
+        "a release was sent a message that it does not know: {misunderstood:?}"
+    );
     for (keyspace, key) in &written {
         cluster.require_value(*keyspace, key, Some(key))?;
     }
 
     // After the finalization, there is no way back: a node with the old release must refuse to start.
-    restart_with_release(cluster, last, OLD)?;
-    let refusal = cluster.world.failure(last).unwrap_or_default();
+    restart_with_release(cluster, laggard, OLD)?;
+    let refusal = cluster.world.failure(laggard).unwrap_or_default();
     require!(
         refusal.contains("was upgraded"),
         "the earlier release opens an upgraded folder: {refusal:?}"
@@ -90,14 +97,13 @@ fn open_session(cluster: &mut Cluster) -> Verdict<Session> {
     let layout = cluster.layout()?;
     let shard = layout.shard_of(SESSION_KEY.as_bytes()).ok_or("the cluster has no shards")?;
     match cluster.call_with_retries(&strong(StrongRequest::OpenSession { shard }))? {
-        // A session has a name in each shard. Only the shard of `SESSION_KEY` is used, so its name fills all places.
-        Reply::Strong(StrongReply::Session(name)) => Ok(Session(vec![name; layout.shards.len()])),
+        // A session has an id in each shard. Only the shard of `SESSION_KEY` is used, so its id fills all places.
+        Reply::Strong(StrongReply::Session(id)) => Ok(Session(vec![id; layout.shards.len()])),
         _ => Err("a session is not opened".into()),
     }
 }
 
-/// The write with the number `seq` in a session.
-fn put_in_session(session: &Session, seq: u64, value: &'static str) -> Request {
+fn put_in_session(session: &Session, Seq(seq): Seq, value: &'static str) -> Request {
     let action = WriteAction::Put { value: value.into(), ttl: None };
     let operation = WriteOperation { key: SESSION_KEY.into(), condition: Condition::Any, action };
     // The client acknowledges no answer, so the shard must keep all of them for repeated writes.
@@ -108,12 +114,12 @@ fn put_in_session(session: &Session, seq: u64, value: &'static str) -> Request {
 /// Requires that a session from before the upgrade still works. A repeated write must get its `first` answer again, and
 /// a different write with a used number must be refused.
 fn continue_session(cluster: &mut Cluster, session: &Session, first: &Reply) -> Verdict {
-    cluster.call_with_retries(&put_in_session(session, 2, "after"))?;
-    let again = cluster.call_with_retries(&put_in_session(session, 1, "before"))?;
+    cluster.call_with_retries(&put_in_session(session, Seq(2), "after"))?;
+    let again = cluster.call_with_retries(&put_in_session(session, Seq(1), "before"))?;
     require!(again == *first, "a repeated write ends with {again:?} instead of {first:?}");
 
     let node = cluster.any_node();
-    let outcome = cluster.call(node, put_in_session(session, 2, "other"))?;
+    let outcome = cluster.call(node, put_in_session(session, Seq(2), "other"))?;
     require!(outcome.is_err(), "a reused number ends with {outcome:?}");
     Ok(())
 }

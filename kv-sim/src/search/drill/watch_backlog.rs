@@ -1,7 +1,7 @@
 //! The drill in which keys of `eventual` change faster than a slow node may read them for its watch.
 //!
 //! Each event of a watch has a *position*, from which a new watch can continue. Time passes in *steps*, and each step
-//! writes the key with its number.
+//! writes the key with its number. A *flaw* slows the disk or the links of the node.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -50,9 +50,12 @@ pub(super) fn at_slow_node(cluster: &mut Cluster) -> Verdict {
             return client.require_catching_up(cluster, FIRST_STEP_WITH_WRITE..step);
         }
 
-        let due = step.saturating_sub(LAG_STEPS_MAX);
-        if FIRST_STEP_WITH_WRITE <= due {
-            require!(client.seen.contains(&key(due)), "{flaw:?} holds up key {due}");
+        let overdue_step = step.saturating_sub(LAG_STEPS_MAX);
+        if FIRST_STEP_WITH_WRITE <= overdue_step {
+            require!(
+                client.seen.contains(&key(overdue_step)),
+                "{flaw:?} holds up key {overdue_step}"
+            );
         }
     }
     Ok(())
@@ -84,6 +87,7 @@ impl Client {
         while cluster.world.now() < until {
             let mut watch =
                 self.position.open(cluster, SLOW_NODE).map_err(|end| format!("{end:?}"))?;
+            // An error ends this watch, and the outer loop opens the next one.
             while let Ok(next) = watch.next(cluster)
                 && cluster.world.now() < until
             {

@@ -79,7 +79,8 @@ pub(super) const AT_MOMENT: Fault = Fault {
 };
 
 /// Plans to stop the next node that reaches a random moment.
-fn plan_ambush(Round { world, rng, memory, .. }: &mut Round<'_>) -> Vec<Action> {
+fn plan_ambush(round: &mut Round<'_>) -> Vec<Action> {
+    let Round { world, rng, memory, .. } = round;
     // A power failure may lose unsynced writes. After a killed process, the operating system still has them.
     let fail_power: fn(u16) -> Action = |node| Action::Crash { node };
     let kill_process: fn(u16) -> Action = |node| Action::Kill { node };
@@ -88,7 +89,7 @@ fn plan_ambush(Round { world, rng, memory, .. }: &mut Round<'_>) -> Vec<Action> 
     memory.agenda.add_ambush(Ambush {
         moment: one_of(rng, &MOMENTS),
         stop: one_of(rng, &[fail_power, kill_process]),
-        // The node may stop before or after the sync that makes the step durable.
+        // The node may stop before or after the sync that makes the change at that moment durable.
         delay: Micros(rng.between(0, 2 * sync_time)),
         downtime: Micros(rng.between(1, 200_000)),
     });
@@ -141,7 +142,8 @@ fn plan_refused_dials(round: &mut Round<'_>) -> Vec<Action> {
 }
 
 /// A node that leads some Raft group. The search begins at the random node of the round, so any leader can be hit.
-fn any_leader(&Round { world, node: first, .. }: &Round<'_>) -> Option<u16> {
+fn any_leader(round: &Round<'_>) -> Option<u16> {
+    let Round { world, node: first, .. } = *round;
     let leads = |node: &u16| {
         let Some(view) = world.view(*node) else { return false };
         view.groups.iter().any(|group| group.role == RaftRole::Leader)

@@ -24,7 +24,7 @@ use crate::testbed::action::Action;
 use crate::world::World;
 
 /// How many bits of a table are flipped at once.
-const BITS: usize = 6;
+const BITS_FLIPPED: usize = 6;
 
 /// A node loses all data on its disk.
 pub(super) const WIPE: Fault = Fault {
@@ -39,14 +39,14 @@ pub(super) const WIPE: Fault = Fault {
 fn wipe(round: &mut Round<'_>) -> Vec<Action> {
     let node = round.node;
     let by = round.other;
-    let is_removed =
+    let is_removed_by_force =
         round.rng.below(3) == 0 && by != node && round.shape.faults.contains("members");
     if !survives_disk_loss(round) {
         return Vec::new();
     }
     remember_lost_disk(round);
 
-    if is_removed {
+    if is_removed_by_force {
         vec![Action::Wipe { node }, Action::Remove { node, by, force: true }]
     } else {
         vec![Action::Wipe { node }]
@@ -61,7 +61,7 @@ fn wipe(round: &mut Round<'_>) -> Vec<Action> {
 pub(super) fn survives_disk_loss(round: &Round<'_>) -> bool {
     let world = round.world;
     let Some(founder) = world.view(0) else { return false };
-    let Some(layout) = layout_at_rest(&founder) else { return false };
+    let Some(layout) = layout_unless_moving(&founder) else { return false };
 
     // A wiped node returns as a new incarnation. While the layout still names the wiped one, the loss is not repaired.
     let is_intact_member = |node: u16| {
@@ -84,8 +84,8 @@ pub(super) fn remember_lost_disk(round: &mut Round<'_>) {
     }
 }
 
-/// The layout as the founder sees it, unless partitions are moving.
-fn layout_at_rest(founder: &NodeView) -> Option<&Layout> {
+/// The layout as the founder sees it. `None` while partitions are moving.
+fn layout_unless_moving(founder: &NodeView) -> Option<&Layout> {
     founder.layout.as_ref().filter(|layout| layout.moving.is_none())
 }
 
@@ -134,11 +134,11 @@ fn damage_table(round: &mut Round<'_>) -> Option<Vec<Action>> {
     // These choices are drawn before the table is known, so they are arbitrary numbers that are made to fit later.
     let table_choice = rng.any();
     let misreads = rng.below(3) == 0;
-    let bits: [RandomBit; BITS] =
+    let bits: [RandomBit; BITS_FLIPPED] =
         core::array::from_fn(|_| RandomBit { position: rng.any(), bit: rng.below(8) as u8 });
 
     let founder = world.view(0)?;
-    let layout = layout_at_rest(&founder)?;
+    let layout = layout_unless_moving(&founder)?;
     let have_all_joined = layout.members.len() == usize::from(world.nodes());
     let node = memory.damaged_node.unwrap_or(*node);
     if !have_all_joined || u64::from(world.nodes()) < REPLICAS {
@@ -154,14 +154,8 @@ fn damage_table(round: &mut Round<'_>) -> Option<Vec<Action>> {
     let file = tables[(table_choice % tables.len() as u64) as usize];
     let length = disk.len(file).ok().filter(|length| *length > 0)?;
 
-    // A misdirected read leaves the table intact. Any other damage is safe only if the cluster could survive the loss
-    // of the whole disk, because even one flipped bit can keep the node from starting.
-    let are_shards_settled = layout.shards.iter().all(|shard| shard.settled);
-    let may_lose_disk = are_shards_settled
-        && layout.replicas > 2
-        && voters_stay(&founder, layout)
-        && !is_sole_voter(&founder, world.node_id(node));
-    let is_safe = misreads || may_lose_disk;
+    // A misdirected read leaves the table intact.
+    let is_safe = misreads || may_lose_table(&founder, layout, world.node_id(node));
     if !is_safe {
         return None;
     }
@@ -189,8 +183,18 @@ fn damage_table(round: &mut Round<'_>) -> Option<Vec<Action>> {
     })
 }
 
+/// Whether a table of this node may be damaged. The cluster must be able to survive the loss of the whole disk, because
+/// even one flipped bit can keep the node from starting.
+fn may_lose_table(founder: &NodeView, layout: &Layout, node: NodeId) -> bool {
+    let is_any_shard_moving = layout.shards.iter().any(|shard| !shard.settled);
+    !is_any_shard_moving
+        && layout.replicas > 2
+        && are_voters_stable(founder, layout)
+        && !is_sole_voter(founder, node)
+}
+
 /// Whether no Raft group is changing its voters, and all voters are members, as the founder sees it.
-fn voters_stay(founder: &NodeView, layout: &Layout) -> bool {
+fn are_voters_stable(founder: &NodeView, layout: &Layout) -> bool {
     founder.groups.iter().all(|group| {
         let mut voters = group.membership.voters.iter();
         has_final_voters(group)
@@ -216,7 +220,7 @@ fn is_sole_voter(founder: &NodeView, node: NodeId) -> bool {
 /// Whether all Raft groups survive the loss of a node's disk.
 fn groups_survive_loss(world: &World, founder: &NodeView, layout: &Layout, node: u16) -> bool {
     let mut shards = (0..layout.shards.len() as u32).map(ShardId);
-    voters_stay(founder, layout)
+    are_voters_stable(founder, layout)
         && !is_sole_voter(founder, world.node_id(node))
         && shards.all(|shard| shard_survives_loss(world, layout, shard, node))
 }

@@ -22,7 +22,7 @@ pub(super) const SHORTAGE: Fault = Fault {
     kind: "disk",
     occurs_in: |_| true,
     draws: &[
-        (Weight(1), use_up),
+        (Weight(1), cause_shortage),
         (Repair(2), |round| round.on_all_nodes(|node| Action::Free { node })),
     ],
     end: Some(|_, node| vec![Action::Free { node }]),
@@ -33,7 +33,7 @@ pub(super) const SHORTAGE: Fault = Fault {
 };
 
 /// Leaves a node with less than 4,000 free bytes, or without file descriptors.
-fn use_up(round: &mut Round<'_>) -> Vec<Action> {
+fn cause_shortage(round: &mut Round<'_>) -> Vec<Action> {
     if round.rng.below(2) == 0 {
         vec![Action::Fill { node: round.node, free: round.rng.below(4_000) }]
     } else {
@@ -94,8 +94,9 @@ fn restart_all_hung(round: &mut Round<'_>) -> Vec<Action> {
 /// Gives a hung disk its usual speed again. A sync that has already begun would still hang, so the node also crashes
 /// and restarts.
 fn restart_if_hung(world: &World, node: u16) -> Vec<Action> {
+    let hang = Action::Slow { node, wait: FOREVER };
     let repair = Action::Slow { node, wait: world.config().sync };
-    if is_unrepaired(world, &Action::Slow { node, wait: FOREVER }, &repair) {
+    if is_unrepaired(world, &hang, &repair) {
         vec![repair, Action::Crash { node }, Action::Restart { node }]
     } else {
         Vec::new()

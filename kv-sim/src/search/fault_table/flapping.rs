@@ -1,10 +1,11 @@
 //! Faults that come and go faster than a cluster can adapt: of links, processes, processors and clocks.
 //!
 //! Each `Fault` is an entry in the table of the nemesis, which attacks in rounds. Its draw gets two random nodes,
-//! `round.node` and `round.other`. It returns no actions for the round itself. Instead, [`flap`] writes a series of bad
-//! and good phases into the nemesis's *agenda*, which carries them out between rounds and counts the fault for the
-//! report. No fault here needs an `end`, the actions that undo it after the attack. Flapping leaves only cuts, crashes,
-//! pauses and clock jumps behind, and the table's entries for those ordinary faults undo them.
+//! `round.node` and `round.other`. It returns no actions for the round itself. Instead, it writes a series of bad and
+//! good phases into the nemesis's *agenda*, which carries them out between rounds and counts the fault for the report.
+//!
+//! No fault here needs an `end`, the actions that undo it after the attack. Flapping leaves only cuts, crashes, pauses
+//! and clock jumps behind, and the table's entries for those ordinary faults undo them.
 
 use alloc::{vec, vec::Vec};
 
@@ -16,7 +17,7 @@ use crate::search::shape::one_of;
 use crate::testbed::action::Action;
 
 /// How often a fault returns, at most.
-const TIMES_MAX: u64 = 12;
+const REPETITIONS_MAX: u64 = 12;
 
 /// Both directions of a link are cut and reconnected again and again.
 pub(super) const LINK: Fault = Fault {
@@ -28,7 +29,7 @@ pub(super) const LINK: Fault = Fault {
         let repair = links.map(|(from, to)| Action::Reconnect { from, to });
         let bad = Phase { actions: &cut, millis_max: 300 };
         let good = Phase { actions: &repair, millis_max: 300 };
-        flap(round, "flapping link", bad, good)
+        plan_flapping(round, "flapping link", bad, good)
     })],
     end: None,
     statistics: &[("flapping link", COUNTED_BY_AGENDA)],
@@ -46,7 +47,7 @@ pub(super) const CRASH_LOOP: Fault = Fault {
             if round.rng.below(2) == 0 { Action::Crash { node } } else { Action::Kill { node } };
         let bad = Phase { actions: &[stop], millis_max: 20 };
         let good = Phase { actions: &[Action::Restart { node }], millis_max: uptime_ms_max };
-        flap(round, "crash loop", bad, good)
+        plan_flapping(round, "crash loop", bad, good)
     })],
     end: None,
     statistics: &[("crash loop", COUNTED_BY_AGENDA)],
@@ -60,7 +61,7 @@ pub(super) const PROCESSOR: Fault = Fault {
         let node = round.node;
         let bad = Phase { actions: &[Action::Pause { node }], millis_max: 300 };
         let good = Phase { actions: &[Action::Resume { node }], millis_max: 10 };
-        flap(round, "throttled processor", bad, good)
+        plan_flapping(round, "throttled processor", bad, good)
     })],
     end: None,
     statistics: &[("throttled processor", COUNTED_BY_AGENDA)],
@@ -77,7 +78,7 @@ pub(super) const CLOCK: Fault = Fault {
         let by = sign << round.rng.between(12, 32);
         let bad = Phase { actions: &[Action::Jump { node, by }], millis_max: 200 };
         let good = Phase { actions: &[Action::Jump { node, by: -by }], millis_max: 200 };
-        flap(round, "clock strobe", bad, good)
+        plan_flapping(round, "clock strobe", bad, good)
     })],
     end: None,
     statistics: &[("clock strobe", COUNTED_BY_AGENDA)],
@@ -94,7 +95,12 @@ struct Phase<'a> {
 
 /// Plans several bad and good phases in turn, unless the bad one is not possible now. `name` is the row in the report.
 /// Always returns an empty list, because the actions go into the agenda.
-fn flap(round: &mut Round<'_>, name: &'static str, bad: Phase<'_>, good: Phase<'_>) -> Vec<Action> {
+fn plan_flapping(
+    round: &mut Round<'_>,
+    name: &'static str,
+    bad: Phase<'_>,
+    good: Phase<'_>,
+) -> Vec<Action> {
     let Round { world, rng, memory, .. } = round;
     let is_possible = bad.actions.iter().all(|action| world.check_action(action).is_ok());
     if !is_possible {
@@ -103,8 +109,8 @@ fn flap(round: &mut Round<'_>, name: &'static str, bad: Phase<'_>, good: Phase<'
 
     memory.agenda.count_fault(name);
     let mut at = world.now();
-    let times = rng.between(3, TIMES_MAX) as usize;
-    for phase in [bad, good].repeat(times) {
+    let repetitions = rng.between(3, REPETITIONS_MAX) as usize;
+    for phase in [bad, good].repeat(repetitions) {
         memory.agenda.plan(at, phase.actions);
         at = at + Micros(rng.between(1, phase.millis_max * 1_000));
     }

@@ -16,23 +16,27 @@ use super::{COUNTED_BY_AGENDA, Fault, Round};
 use crate::testbed::action::Action;
 
 /// How often an event is repeated. With default settings, a version vector has room for fewer writers than this.
-const TIMES: u64 = 20;
+const REPETITIONS: u64 = 20;
 
 /// The time between two events. A node that has restarted serves requests for about half of it.
 const PAUSE: Micros = Micros::from_millis(600);
+
+// The rows in the report.
+const MANY_RESTARTS: &str = "many restarts during an outage";
+const MANY_SETTINGS: &str = "many settings during an outage";
 
 /// The process of one node is killed and restarted again and again.
 pub(super) const RESTARTS: Fault = Fault {
     kind: "crash",
     occurs_in: |shape| shape.has_extra_faults && shape.config.nodes > 2,
     draws: &[(OneRoundIn(512), |round| {
-        repeat_during_outage(round, "many restarts during an outage", |round| {
+        repeat_during_outage(round, MANY_RESTARTS, |round| {
             let node = round.node;
             vec![Action::Kill { node }, Action::Restart { node }]
         })
     })],
     end: None, // The end of the ordinary crashes restarts the absent node.
-    statistics: &[("many restarts during an outage", COUNTED_BY_AGENDA)],
+    statistics: &[(MANY_RESTARTS, COUNTED_BY_AGENDA)],
 };
 
 /// The size at which version vectors are pruned (`clock_threshold`) changes again and again.
@@ -42,7 +46,7 @@ pub(super) const SETTINGS: Fault = Fault {
         shape.has_extra_faults && shape.config.nodes > 2 && shape.faults.contains("crash")
     },
     draws: &[(OneRoundIn(1_024), |round| {
-        repeat_during_outage(round, "many settings during an outage", |round| {
+        repeat_during_outage(round, MANY_SETTINGS, |round| {
             // A node refuses a threshold below the number of replicas plus two.
             let lowest_allowed = round.shape.replicas_max + 2;
             let threshold = round.rng.between(lowest_allowed, 16);
@@ -51,11 +55,12 @@ pub(super) const SETTINGS: Fault = Fault {
         })
     })],
     end: None, // The end of the ordinary crashes restarts the absent node.
-    statistics: &[("many settings during an outage", COUNTED_BY_AGENDA)],
+    statistics: &[(MANY_SETTINGS, COUNTED_BY_AGENDA)],
 };
 
-/// Plans `event` [`TIMES`] times, and lets nothing else happen until the last one. Returns the actions that begin the
-/// outage: `round.other` crashes, while all other nodes run and reach each other. `name` is the row in the report.
+/// Plans `event` [`REPETITIONS`] times, and lets nothing else happen until the last one. `name` is the row in the
+/// report. Returns the actions that begin the outage: `round.other` crashes, while all other nodes run and reach each
+/// other.
 fn repeat_during_outage(
     round: &mut Round<'_>,
     name: &'static str,
@@ -68,13 +73,14 @@ fn repeat_during_outage(
     }
 
     let mut at = round.world.now();
-    for _ in 0..TIMES {
+    for _ in 0..REPETITIONS {
         at = at + PAUSE;
         let actions = event(round);
         round.memory.agenda.plan(at, &actions);
     }
     round.memory.agenda.count_fault(name);
-    round.memory.calm_period = Some(at + PAUSE - round.world.now());
+    let series_end = at + PAUSE;
+    round.memory.calm_period = Some(series_end - round.world.now());
 
     let mut actions = round.on_all_nodes(|node| Action::Restart { node });
     actions.retain(|action| action.node() != Some(absent));

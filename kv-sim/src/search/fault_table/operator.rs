@@ -36,8 +36,9 @@ pub(in crate::search) fn change_settings(round: &mut Round<'_>) -> Vec<Action> {
     // A node refuses a `clock_threshold` below the number of replicas plus two.
     let threshold_min = shape.replicas_max + 2;
 
-    // In runs that move partitions, the choices 10 to 13 change the number of replicas.
-    let choices = if shape.replicas_max > REPLICAS { 14 } else { 10 };
+    // The last arm below, which changes the number of replicas, takes the four choices from 10 to 13.
+    let may_change_replicas = shape.replicas_max > REPLICAS;
+    let choices = if may_change_replicas { 14 } else { 10 };
     let changes = match rng.below(choices) {
         0 => vec![(Setting::GossipIntervalMs, rng.between(50, 400))],
         1 => vec![(Setting::ClockThreshold, rng.between(threshold_min, 16))],
@@ -69,14 +70,16 @@ pub(super) const REMOVAL: Fault = Fault {
 
 /// An operator asks the node `by` to remove `node`, which first hands over its data. Runs that lose or damage disks
 /// remove nobody here, because one member fewer might leave too few good copies.
-fn remove(&mut Round { world, shape, node, other: by, .. }: &mut Round<'_>) -> Vec<Action> {
+fn remove(round: &mut Round<'_>) -> Vec<Action> {
+    let Round { world, shape, node, other: by, .. } = *round;
     let is_safe = node != by && !world.is_removed(node) && shape.disk_damage == DiskDamage::None;
     if is_safe { vec![Action::Remove { node, by, force: false }] } else { Vec::new() }
 }
 
 /// Restarts with empty disks the nodes whose removal was confirmed, so that they join as new members. Does nothing if
 /// they are a majority of all nodes, because they would found a second cluster if they could not reach the others.
-fn replace_removed(Round { world, shape, .. }: &mut Round<'_>) -> Vec<Action> {
+fn replace_removed(round: &mut Round<'_>) -> Vec<Action> {
+    let Round { world, shape, .. } = *round;
     let removed = || (0..world.nodes()).filter(|node| world.is_removed(*node));
     let are_majority = usize::from(world.nodes()) < 2 * removed().count();
     if !shape.faults.contains("wipe") || are_majority {
@@ -102,7 +105,8 @@ fn reshard(round: &mut Round<'_>) -> Vec<Action> {
     // Each causal shard needs at least two nodes.
     let shards_max = (round.world.nodes() / 2).max(1);
     let shard = round.rng.below(shards_max.into()) as u32;
-    if round.rng.below(3) == 0 {
+    let moves_node = round.rng.below(3) == 0;
+    if moves_node {
         vec![Action::AddReplica { node: round.node, by: round.other, shard }]
     } else {
         vec![Action::Reshard { node: round.node, shards: shard + 1 }]

@@ -3,7 +3,7 @@
 //! The `Fault` is an entry in the table of the nemesis, which attacks in rounds. A function in `draws` returns the
 //! actions for one round. Each function lines the nodes up at random, and cuts links by the *places* of their two ends
 //! in that line. The actions are ordinary cuts, from which the report could not tell the kind of partition. So
-//! `cut_only` counts each partition in the nemesis's agenda.
+//! `replace_cuts` counts each partition in the nemesis's agenda.
 
 use alloc::vec::Vec;
 
@@ -28,10 +28,12 @@ pub(super) const PARTIAL_PARTITION: Fault = Fault {
     ],
 };
 
-/// The nodes before the place `bridge` are cut off from those after it. Only the node at that place reaches both sides.
+/// One node in the line is the bridge. The nodes before it are cut off from those after it, and only it reaches both.
 fn bridge(round: &mut Round<'_>) -> Vec<Action> {
-    let bridge = round.rng.between(1, u64::from(round.world.nodes()) - 2);
-    cut_only(round, BRIDGE, |from, to| from.min(to) < bridge && bridge < from.max(to))
+    let bridge_place = round.rng.between(1, u64::from(round.world.nodes()) - 2);
+    replace_cuts(round, BRIDGE, |from, to| {
+        from.min(to) < bridge_place && bridge_place < from.max(to)
+    })
 }
 
 /// The line is closed to a ring, and each node reaches only its nearest neighbours on both sides. Together with them
@@ -42,19 +44,19 @@ fn ring(round: &mut Round<'_>) -> Vec<Action> {
     let neighbours_per_side = (nodes / 2).div_ceil(2);
     // The two ends of the line are neighbours in the ring, so very large distances in the line are near, too.
     let too_far = neighbours_per_side + 1..nodes - neighbours_per_side;
-    cut_only(round, RING, |from, to| too_far.contains(&from.abs_diff(to)))
+    replace_cuts(round, RING, |from, to| too_far.contains(&from.abs_diff(to)))
 }
 
 /// The line is split in two. Messages from its first part to its second are lost, but those in the other direction
 /// arrive.
 fn one_way(round: &mut Round<'_>) -> Vec<Action> {
     let split = round.rng.between(1, u64::from(round.world.nodes()) - 1);
-    cut_only(round, ONE_WAY, |from, to| from < split && split <= to)
+    replace_cuts(round, ONE_WAY, |from, to| from < split && split <= to)
 }
 
 /// Lines the nodes up at random, and replaces all cuts by new ones. `is_cut` gets the places of a sender and a receiver
 /// in that line. `name` is the row in the report.
-fn cut_only(
+fn replace_cuts(
     round: &mut Round<'_>,
     name: &'static str,
     is_cut: impl Fn(u64, u64) -> bool,

@@ -52,7 +52,10 @@ fn take_image_or_roll_back(round: &mut Round<'_>) -> Vec<Action> {
     if !round.world.has_image(round.node) || round.rng.below(8) == 0 {
         return vec![Action::TakeImage { node: round.node }];
     }
-    if round.rng.below(3) == 0 { roll_back(round).unwrap_or_default() } else { Vec::new() }
+    let tries_rollback = round.rng.below(3) == 0;
+    let rollback = if tries_rollback { roll_back(round) } else { None };
+    // Without a rollback that the cluster must survive, the round does nothing.
+    rollback.unwrap_or_default()
 }
 
 /// Returns the actions that take data away from a running node and restart it. Returns `None` if nobody could detect
@@ -153,24 +156,24 @@ fn draw_damage(rng: &mut Rng, world: &World, node: u16) -> Option<Action> {
     })
 }
 
-/// Whether a member knows that a node had got beyond the `remaining` history of its folder, and can tell it in time.
-fn is_witness(world: &World, member: u16, node: u16, remaining: &Past) -> bool {
-    let Some(victim) = world.node(node) else { return false };
-    let Some(witness) = world.node(member) else { return false };
-    if witness.halted().is_some() || world.is_paused(member) {
+/// Whether `candidate` knows that `node` had got beyond the `remaining` history of its folder, and can tell it in time.
+fn is_witness(world: &World, candidate: u16, node: u16, remaining: &Past) -> bool {
+    let Some(rolled_back) = world.node(node) else { return false };
+    let Some(witness) = world.node(candidate) else { return false };
+    if witness.halted().is_some() || world.is_paused(candidate) {
         return false;
     }
 
     // A member remembers a mark for each folder of the others: the latest point that it knows the folder to have had.
-    let folder_id = victim.hello().replica();
+    let folder_id = rolled_back.hello().replica();
     let known_mark = witness.inspect().mark_of(folder_id);
     let knows_of_loss = known_mark.is_some_and(|mark| !remaining.includes(mark));
-    let is_linked = !world.is_cut(member, node) && !world.is_cut(node, member);
+    let is_linked = !world.is_cut(candidate, node) && !world.is_cut(node, candidate);
 
-    // The member's message may have to wait for a sync, and for earlier messages on the link.
+    // The candidate's message may have to wait for a sync, and for earlier messages on the link.
     let mut queued =
-        world.in_flight().filter(|message| message.from == member && message.to == node);
-    let is_prompt = world.sync_time(member) <= Some(FIRST_MESSAGE_DELAY_MAX)
+        world.in_flight().filter(|message| message.from == candidate && message.to == node);
+    let is_prompt = world.sync_time(candidate) <= Some(FIRST_MESSAGE_DELAY_MAX)
         && queued.all(|message| message.arrives <= world.now() + FIRST_MESSAGE_DELAY_MAX);
     knows_of_loss && is_linked && is_prompt
 }

@@ -103,10 +103,10 @@ impl Trial {
         let keys = self.history.keys(Keyspace::Eventual);
 
         let evidence = Evidence {
-            world: &self.world,
+            testbed: &self.world,
             history: &self.history,
             healthy_since,
-            final_reads: first_final_read,
+            first_final_read,
         };
         let violation = evidence
             .first_violation(check::OF_OPERATIONS)

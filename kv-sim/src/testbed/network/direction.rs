@@ -20,7 +20,7 @@ pub(super) struct Direction {
     /// The settings of this direction, if it has its own.
     pub(super) own_config: Option<LinkConfig>,
     /// When the last message of each lane arrives. The index is the `Lane` as a number.
-    arrivals: [Mono; 2],
+    last_arrivals: [Mono; 2],
     /// The number of the connection that the latest notice has announced; `None` if it has announced that there is no
     /// connection. The notice may still be in flight.
     pub(super) announced_connection: Option<u64>,
@@ -38,17 +38,22 @@ pub(super) struct Delivery {
 
 impl Direction {
     pub(super) fn new(rng: Rng) -> Self {
-        Self { rng, own_config: None, arrivals: [Mono::default(); 2], announced_connection: None }
+        Self {
+            rng,
+            own_config: None,
+            last_arrivals: [Mono::default(); 2],
+            announced_connection: None,
+        }
     }
 
     /// When the last message or notice arrives, or has arrived.
     pub(super) fn last_arrival(&self) -> Mono {
-        self.arrivals[0].max(self.arrivals[1])
+        self.last_arrivals[0].max(self.last_arrivals[1])
     }
 
     /// Forgets the messages in flight, so that later ones no longer wait for them.
     pub(super) fn forget_arrival_times(&mut self) {
-        self.arrivals = Default::default();
+        self.last_arrivals = Default::default();
     }
 
     /// Decides whether and when a message arrives that is sent now. Unless it is reordered, it arrives after
@@ -92,10 +97,10 @@ impl Direction {
     /// Puts a message or a notice at the end of these lanes, and returns when it arrives. That is at `earliest`, unless
     /// it must wait for an earlier message of one of the lanes.
     fn append_to_lanes(&mut self, earliest: Mono, lanes: &[Lane]) -> Mono {
-        let last = lanes.iter().map(|lane| self.arrivals[*lane as usize]).max();
+        let last = lanes.iter().map(|lane| self.last_arrivals[*lane as usize]).max();
         let at = earliest.max(last.unwrap_or_default());
         for lane in lanes {
-            self.arrivals[*lane as usize] = at;
+            self.last_arrivals[*lane as usize] = at;
         }
         at
     }
@@ -107,10 +112,10 @@ const LATENCY_DRAWS: u32 = 3;
 /// Draws a latency in the range of the link. Some messages are *stragglers*, which take longer than that.
 fn draw_latency(rng: &mut Rng, link: LinkConfig, config: &NetworkConfig) -> Micros {
     let normal = rng.between(link.latency_min.0, link.latency_max.0);
-    let is_late = rng.chance(config.stragglers);
-    // This is drawn even for a message that is not late, to keep the number of draws fixed.
+    let is_straggler = rng.chance(config.stragglers);
+    // This is drawn even for a message that is no straggler, to keep the number of draws fixed.
     let longer = rng.between(normal, normal.saturating_mul(u64::from(config.straggle)));
-    let latency = if is_late { longer.min(SimConfig::DELAY_MAX.0) } else { normal };
+    let latency = if is_straggler { longer.min(SimConfig::DELAY_MAX.0) } else { normal };
     // Every message takes some time, so that each point in time has a finite number of events.
     Micros(latency.max(1))
 }
@@ -123,9 +128,9 @@ mod tests {
     fn drawing_a_latency_advances_the_generator_by_the_declared_number_of_values() {
         let network = NetworkConfig::default();
         let mut drawn = Rng::new(5);
-        let mut passed = Rng::new(5);
+        let mut skipped = Rng::new(5);
         draw_latency(&mut drawn, network.link(), &network);
-        passed.skip(LATENCY_DRAWS);
-        assert_eq!(drawn.any(), passed.any());
+        skipped.skip(LATENCY_DRAWS);
+        assert_eq!(drawn.any(), skipped.any());
     }
 }

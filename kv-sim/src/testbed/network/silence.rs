@@ -57,16 +57,16 @@ impl Network {
 
     /// Lets the receiver of a direction make its next check.
     ///
-    /// `ignores_pings` says that the sender is paused, which has the same effect as a silent direction.
+    /// A paused sender answers no pings, which has the same effect as a silent direction.
     pub(crate) fn check_silence(
         &mut self,
         now: Mono,
         from: u16,
         to: u16,
-        ignores_pings: bool,
+        is_sender_paused: bool,
     ) -> Hearing {
         let state = self.silence_checks.remove(&(from, to));
-        let is_silent = ignores_pings || self.silent.contains(&(from, to));
+        let is_silent = is_sender_paused || self.silent.contains(&(from, to));
 
         // The checks end once the sender is heard again, unless the receiver still waits for a dial to succeed.
         if !is_silent && !self.is_dialling_to_wake(to, from) {
