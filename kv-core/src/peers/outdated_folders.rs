@@ -317,7 +317,7 @@ impl FolderChecks {
             return;
         }
 
-        match self.judge(from, check, proof) {
+        match self.link_state_after(from, check, proof) {
             LinkState::Passed => self.on_passed(env.now, from, current_start),
             new_state => {
                 if new_state == LinkState::Outdated && state != LinkState::Outdated {
@@ -330,7 +330,12 @@ impl FolderChecks {
     }
 
     /// The state that a peer's check gives its link. `proof` is the peer's proof that this node's folder is outdated.
-    fn judge(&self, from: Replica, check: &FolderCheck, proof: Option<Mark>) -> LinkState {
+    fn link_state_after(
+        &self,
+        from: Replica,
+        check: &FolderCheck,
+        proof: Option<Mark>,
+    ) -> LinkState {
         let is_peer_outdated =
             self.record.mark(from).is_some_and(|mark| !check.past.includes(mark));
         // A running node ignores an accusation by a peer that is still starting, because that peer's own folder is

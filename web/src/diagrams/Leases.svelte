@@ -21,7 +21,7 @@
   const LABEL_WIDTH = 16;
 
   const axisStartMs = $derived(Math.max(0, leases.now - PAST_MAX_MS));
-  // This is `now + HEADROOM * (now - start)`: the present, plus the free room.
+  // This is `now + HEADROOM * (now - axisStartMs)`: the present, plus the free room.
   const axisEndMs = $derived(Math.max(AXIS_MIN_MS, (1 + HEADROOM) * leases.now - HEADROOM * axisStartMs));
 
   /** The place of a moment on the time line, in percent. */

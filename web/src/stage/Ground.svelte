@@ -353,7 +353,7 @@
     translate: calc(var(--x) * var(--ground-width) / 100 - 50%)
       calc(var(--y) * var(--ground-height) / 100 - var(--lift, 50%));
   }
-  /* A carrier has an inline position for each form (`shiftOf` in scenery.ts). Switch off that of the other form. */
+  /* A carrier has an inline position for each form (`styleOfMoving` in scenery.ts). Switch off that of the other form. */
   @container stage (width < 660px) {
     .carrier {
       transform: none !important;

@@ -161,7 +161,7 @@ const STAGE: [Table; 5] = [
         parent: "crate::run",
         levels: &[
             Ordered(&[
-                "rules", "habits", "regions", "setup", "founding", "objects", "cluster", "copies",
+                "rules", "habits", "regions", "setup", "startup", "objects", "cluster", "copies",
             ]),
             Independent(&[
                 "events",
@@ -177,7 +177,7 @@ const STAGE: [Table; 5] = [
             Ordered(&["answer", "story", "keyspace", "inventory"]),
             Independent(&["clients", "faults", "members", "meter", "click_actions"]),
             Ordered(&[
-                "asking",
+                "automatic_reads",
                 "labels",
                 "first_reads",
                 "messages",

@@ -69,7 +69,7 @@ struct Delivery {
     attempt: Attempt,
 }
 
-/// One question to the owners of a delivery about what they lack, with the answers so far.
+/// One request to the owners of a delivery about what they lack, with the answers so far.
 #[derive(Clone, Debug)]
 struct Attempt {
     /// Counted from 1 in each delivery.

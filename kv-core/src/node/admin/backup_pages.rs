@@ -37,7 +37,7 @@ struct Waiting {
 impl Exports {
     /// Reads a page from a pin of this node, or asks the member that has the pin.
     ///
-    /// If a member is asked, the question takes the id after `last_correlation`.
+    /// If a member is asked, the request takes the id after `last_correlation`.
     /// `waits` records the reads of the disk that this request waits for.
     pub(super) fn read(
         &mut self,

@@ -1,4 +1,4 @@
-//! Questions about a range of keys that the store answers without the disk.
+//! What the store can tell about a range of keys without the disk.
 //!
 //! Each change has a *serial number* that says how new it is. The removal of a range hides all older versions of its
 //! keys, so reads need neither the tables that hold them, nor the versions that damage has destroyed. Keys are

@@ -1,7 +1,7 @@
 //! The options of the commands that call a cluster, such as `kv get`, `kv put` and `kv scan`.
 //!
 //! The doc comments of the fields are the texts of `--help`. Every such command has `TargetArgs`, which say which nodes
-//! to ask; `AtArgs::run` builds the client and runs the command with it. Some options fit only some keyspaces, which
+//! to ask; `TargetArgs::run` builds the client and runs the command with it. Some options fit only some keyspaces, which
 //! each command checks with `check_option`.
 
 use std::ffi::OsString;

@@ -98,7 +98,7 @@ pub(super) fn refusal(id: Option<&Id>, failure: &Failure) -> Vec<u8> {
 /// The answer with the whole body of a response.
 async fn encode_whole_answer(id: &Id, response: &mut Response) -> Vec<u8> {
     // Reading the body returns its memory to the budget, although the bytes live on in the answer. So count them a
-    // second time before reading, or another request could take that memory in between. `part(0)` is a separate, empty
+    // second time before reading, or another request could take that memory in between. `memory` is a separate, empty
     // reservation of the same client, which ends with this function.
     let length = response.body().size_hint().lower();
     let memory = response.extensions().get::<Reservation>().map(Reservation::separate);
