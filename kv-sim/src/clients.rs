@@ -259,11 +259,11 @@ impl Clients {
         client: u16,
         node: u16,
     ) -> Option<Submission> {
-        let shard = self.sessions.begin_opening(client, testbed.config().shards)?;
         if !testbed.is_up(node) {
             return None;
         }
 
+        let shard = self.sessions.begin_opening(client, testbed.config().shards)?;
         Some(Submission {
             node,
             purpose: Purpose::Session { client, shard },
