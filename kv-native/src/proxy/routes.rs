@@ -84,7 +84,9 @@ async fn locate(remote: RemotePairs, uri: Uri) -> Result<Response, Failure> {
     // A cluster has all keys in one part, so any member can answer.
     let only_part = 0;
     let answer = remote.read_from_part(&placement, only_part, path).await?;
-    let servers: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+    let servers: Value = serde_json::from_slice(&answer.body).map_err(|_| {
+        Failure::new(Code::BadPeer, "a server does not appear to be a kv node; check the addresses")
+    })?;
     Ok(Json(servers).into_response())
 }
 

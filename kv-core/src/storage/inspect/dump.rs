@@ -86,10 +86,15 @@ pub fn dump_log(disk: &dyn Disk, visit: &mut impl Visitor) -> Result<ControlFlow
                     visit(Err(Unreadable { file: file.segment, offset: at, error: None }))
                 }
                 Item::Batch(batch) if batch.seq <= manifest.flushed_seq => continue,
-                Item::Batch(batch) => Changes::decode(&batch.payload, batch.changes)
-                    .into_iter()
-                    .flatten()
-                    .try_for_each(|change| visit(Ok(Entry { number: batch.seq, change }))),
+                Item::Batch(batch) => match Changes::decode(&batch.payload, batch.changes) {
+                    Some(mut changes) => changes
+                        .try_for_each(|change| visit(Ok(Entry { number: batch.seq, change }))),
+                    None => visit(Err(Unreadable {
+                        file: file.segment,
+                        offset: batch.start,
+                        error: None,
+                    })),
+                },
             };
             if flow.is_break() {
                 return Ok(flow);
