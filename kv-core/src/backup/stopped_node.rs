@@ -241,7 +241,7 @@ impl StoppedNode {
         let Some(value_key) = key_record::value_key_of(key, value) else {
             return Ok(Bytes::copy_from_slice(value));
         };
-        key_record::with_value(value, self.store.peek(&value_key, disk)?.as_deref())
+        key_record::with_value(value, self.store.peek_despite_damage(&value_key, disk).as_deref())
     }
 }
 

@@ -334,8 +334,8 @@ pub const TABLE: [Spec; 25] = [
         kind: Kind::Number { min: 2, max: 16 },
         default: 4,
         unit: "tables",
-        meaning: "How many new tables a node collects before it merges them. If they are small, it \
-             may collect up to three times as many.",
+        meaning: "How many new tables a node collects before it merges them. If `strong` has \
+             large values, the other tables are small, and it may collect three times as many.",
         trade_off: "With more tables, data is rewritten less often. With fewer, a read has fewer \
              tables to search.",
     },

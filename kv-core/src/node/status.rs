@@ -176,8 +176,10 @@ fn storage(store: &StoreView) -> StorageStatus {
     let written = &store.written;
     let table_bytes = store.table_bytes();
     // Space amplification compares all tables with the live data. The deepest level that has tables stands for the live
-    // data, because it contains each key only once.
-    let deepest = store.levels.iter().map(LevelView::bytes).rfind(|bytes| *bytes > 0);
+    // data, because it contains each key only once. The last level counts in addition, because it has the value tables.
+    let mut level_bytes = store.levels.iter().map(LevelView::bytes);
+    let last_level = level_bytes.next_back().unwrap_or(0);
+    let deepest = level_bytes.rfind(|bytes| *bytes > 0).unwrap_or(0);
 
     StorageStatus {
         entries: store.versions,
@@ -199,7 +201,7 @@ fn storage(store: &StoreView) -> StorageStatus {
             written.log_bytes + written.table_bytes,
             written.user_bytes,
         ),
-        space_amplification: Quotient::of(table_bytes, deepest.unwrap_or(0)),
+        space_amplification: Quotient::of(table_bytes, deepest + last_level),
         jobs: store.jobs,
         snapshots: store.snapshots,
         suspects: store.suspects.iter().map(damaged_range).collect(),

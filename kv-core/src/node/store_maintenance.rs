@@ -15,6 +15,7 @@
 
 use alloc::collections::BTreeSet;
 
+use crate::format::keys::SHARDS;
 use crate::io::outbox::Outbox;
 use crate::model::error::RequestError;
 use crate::model::event::EventKind;
@@ -75,6 +76,8 @@ impl StoreMaintenance {
     pub(super) fn on_timer(&mut self, now: Mono, store: &mut Store, disk: &mut dyn Disk) {
         if self.scrub_timer.take_due(now) {
             store.scrub();
+            // A damaged shard of `strong` is repaired by removing its whole state, and copying a snapshot.
+            store.forget_removed_suspects(&[SHARDS], &[SHARDS + 1]);
             store.reclaim_if_due();
             self.scrub_timer.set(now + SCRUB_INTERVAL);
         }

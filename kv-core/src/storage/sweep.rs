@@ -4,12 +4,13 @@
 //! for at most one table, and none if the whole table is dead. The new table takes the place of the old one.
 //!
 //! A *version* is one value or removal of a key, and its serial number says how new it is. It is dead if a newer
-//! change hides it from every reader, including all snapshots. A removal is also dead if nothing is left for it to
+//! change hides it from every reader that could see it, including snapshots. A removal is also dead if nothing is left for it to
 //! hide. The job reads the table twice: first to measure what is dead, and then, if that is enough, to copy the rest.
 //! Most tables of a pass have too little dead data. So the job first *estimates* that from a few blocks, and often stops.
 //!
 //! A table may also hold *removed ranges*, each of which removes all keys in a range at once. A sweep keeps them all.
 
+use alloc::borrow::ToOwned;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -26,6 +27,7 @@ use super::table::iterator::Extent;
 use super::table::reader::{Found, Table, Unreadable};
 use super::table::writer::TableWriter;
 use crate::model::id::FileId;
+use crate::storage::ANY_SERIAL;
 use crate::storage::disk::{Disk, DiskError, JobDisk};
 
 /// The size of the cache for the blocks of newer tables, in bytes. Neighbouring keys are in the same blocks.
@@ -46,10 +48,9 @@ pub struct Sweep {
     pub(super) newer: Vec<TableMeta>,
     /// The tables that overlap it and hold older versions. A removal is needed while one of them may have its key.
     pub(super) older: Vec<TableMeta>,
-    /// The serial number of the oldest snapshot, or `ANY_SERIAL`. Every reader sees the changes up to here, so only
-    /// these make older versions dead. If a key has the versions 9, 5 and 2, and a snapshot is at 7, then only 2 is
-    /// dead: the snapshot still reads 5.
-    pub(super) seen_by_all: u64,
+    /// The serial numbers of all snapshots that are still held, ascending. If a key has the versions 9, 8, 5 and 2, and
+    /// a snapshot is at 7, then 8 and 2 are dead. The snapshot still reads 5.
+    pub(super) snapshots: Vec<u64>,
     /// Whether all removals must stay, because the store has lost data to damage and is not repaired yet.
     pub(super) keeps_removals: bool,
     /// The table stays as it is unless more than this percentage of its bytes is dead.
@@ -62,16 +63,17 @@ pub struct Sweep {
 }
 
 /// Decides which versions of the table are dead. It must get them in the order of the table.
-struct Judge<'a> {
+struct Examiner<'a> {
     sweep: &'a Sweep,
     table: &'a Table,
     newer: Vec<Table>,
     /// The older tables. `None` if all removals stay anyway, or there are none.
     older: Option<Vec<Table>>,
     cache: Cache,
-    /// The versions of a key come newest first. Once all readers see one of them, it hides the rest of that key's
-    /// versions. This is the latest key for which that has happened.
-    hidden_key: Option<Vec<u8>>,
+    /// The key of the previous version. The versions of a key come newest first.
+    previous_key: Vec<u8>,
+    /// The serial number of the previous version, if there was one.
+    previous_serial: Option<u64>,
 }
 
 /// Why a sweep has ended early.
@@ -116,11 +118,11 @@ impl Sweep {
         table: &Arc<Table>,
         disk: &dyn Disk,
     ) -> Result<Option<Vec<bool>>, Unreadable> {
-        let mut judge = Judge::new(self, table, disk);
+        let mut examiner = Examiner::new(self, table, disk);
         let is_worth_estimating = table.index()?.len() as u64 > 2 * SAMPLED_BLOCKS;
         if self.may_estimate
             && is_worth_estimating
-            && judge.estimate_dead_percent(disk)? + ESTIMATE_MARGIN_PERCENT < self.dead_percent
+            && examiner.estimate_dead_percent(disk)? + ESTIMATE_MARGIN_PERCENT < self.dead_percent
         {
             return Ok(None);
         }
@@ -130,7 +132,7 @@ impl Sweep {
         let mut versions = versions_of(table);
         versions.settle(disk)?;
         while let Some(version) = versions.current() {
-            let is_dead = judge.is_dead(version, disk)?;
+            let is_dead = examiner.is_dead(version, disk)?;
             if is_dead {
                 dead_bytes += raw_bytes(version);
             }
@@ -166,7 +168,7 @@ impl Sweep {
     }
 }
 
-impl<'a> Judge<'a> {
+impl<'a> Examiner<'a> {
     fn new(sweep: &'a Sweep, table: &'a Table, disk: &dyn Disk) -> Self {
         let open = |tables: &[TableMeta]| -> Vec<Table> {
             tables.iter().map(|meta| Table::open(meta.clone(), disk)).collect()
@@ -178,7 +180,8 @@ impl<'a> Judge<'a> {
             newer: open(&sweep.newer),
             older: drops_removals.then(|| open(&sweep.older)),
             cache: Cache::new(CACHE_BYTES),
-            hidden_key: None,
+            previous_key: Vec::new(),
+            previous_serial: None,
         }
     }
 
@@ -201,25 +204,30 @@ impl<'a> Judge<'a> {
             sum_of_percentages += 100 * dead_bytes / bytes.max(1);
 
             // The next block does not continue this one. It may even be the same, if the block is large.
-            self.hidden_key = None;
+            self.previous_serial = None;
         }
         Ok(sum_of_percentages / SAMPLED_BLOCKS)
     }
 
     fn is_dead(&mut self, version: Version<'_>, disk: &dyn Disk) -> Result<bool, Unreadable> {
         let Version { key, serial, value } = version;
-        let seen_by_all = self.sweep.seen_by_all;
         let hash = bloom_filter::hash(key);
 
-        // A version may be hidden by the one before it, by a range that this table removes, or by a newer table.
-        let is_hidden = self.hidden_key.as_deref() == Some(key)
-            || self.table.ranges()?.hides(key, serial, seen_by_all)
-            || self.is_changed_in_newer_table(key, hash, disk)?;
+        // Find the oldest reader that can see this version. What hides the version from that reader hides it from all.
+        let snapshots = &self.sweep.snapshots;
+        let older_snapshots = snapshots.partition_point(|snapshot| *snapshot < serial);
+        let read_at = snapshots.get(older_snapshots).copied().unwrap_or(ANY_SERIAL);
+        let is_seen_by_all = older_snapshots == 0;
 
-        let is_seen_by_all = serial <= seen_by_all;
-        if is_seen_by_all {
-            self.hidden_key = Some(key.to_vec());
-        }
+        // A version may be hidden by the one before it, by a range that this table removes, or by a newer table.
+        let is_replaced =
+            self.previous_key == key && self.previous_serial.is_some_and(|newer| newer <= read_at);
+        let is_hidden = is_replaced
+            || self.table.ranges()?.hides(key, serial, read_at)
+            || self.is_changed_in_newer_table(key, hash, read_at, disk)?;
+
+        key.clone_into(&mut self.previous_key);
+        self.previous_serial = Some(serial);
 
         // A removal must stay while an older table may have its key, or the old value would come back.
         let lack_key = |tables: &[Table]| !tables.iter().any(|table| table.may_contain(key, hash));
@@ -228,19 +236,19 @@ impl<'a> Judge<'a> {
         Ok(is_hidden || is_useless_removal)
     }
 
-    /// Whether one of the newer tables has a change of this key that every reader sees.
+    /// Whether one of the newer tables has a change of this key that a reader at `read_at` sees.
     fn is_changed_in_newer_table(
         &mut self,
         key: &[u8],
         hash: u64,
+        read_at: u64,
         disk: &dyn Disk,
     ) -> Result<bool, Unreadable> {
-        let seen_by_all = self.sweep.seen_by_all;
         for table in self.newer.iter().filter(|table| table.meta.properties.spans(key)) {
-            if table.ranges()?.newest_removal(key, seen_by_all).is_some() {
+            if table.ranges()?.newest_removal(key, read_at).is_some() {
                 return Ok(true);
             }
-            let found = table.find(key, hash, seen_by_all, Some(&mut self.cache), disk)?;
+            let found = table.find(key, hash, read_at, Some(&mut self.cache), disk)?;
             if let Found::Version(..) = found {
                 return Ok(true);
             }

@@ -18,13 +18,14 @@ use super::command::{Change, Command};
 use super::shard::replica::ShardReplica;
 use super::state::KnownRecords;
 use super::{Env, store_key};
+use crate::format::key_record;
 use crate::model::error::ReadFault;
 use crate::model::id::{Index, PrefetchId, ShardId};
 use crate::model::memory;
 use crate::model::message::raft::{Entry, Payload};
-use crate::model::request::strong::{Step, StrongRequest, Transaction};
+use crate::model::request::strong::{Detail, Operand, Step, StrongRequest, Transaction};
 use crate::storage::disk::Disk;
-use crate::storage::{Key, Store, Waits};
+use crate::storage::{Key, Store, Unreadable, Waits};
 
 /// With this many committed entries that wait for the disk, a replica takes no new ones.
 const BACKLOG_MAX: u64 = 4_096;
@@ -87,6 +88,8 @@ impl EntryPrefetch {
             let result = work(store, disk, &mut known);
             if has_missed(&result) {
                 known.expect_lookups(keys_of_change(shard, change), store, disk)?;
+                let values = value_keys(shard, transaction_of(change), store, disk);
+                known.expect_lookups(values.into_iter(), store, disk)?;
             }
             result
         });
@@ -126,11 +129,9 @@ impl EntryPrefetch {
                 && let Ok(Command { change, .. }) = Command::decode(bytes)
             {
                 // The entry does not wait for these reads yet, so it needs no lasting `Waits`.
-                env.store.prefetch(
-                    keys_of_change(shard, &change),
-                    &mut Waits::default(),
-                    &*env.disk,
-                );
+                let values = value_keys(shard, transaction_of(&change), env.store, &*env.disk);
+                let keys = keys_of_change(shard, &change).chain(values);
+                env.store.prefetch(keys, &mut Waits::default(), &*env.disk);
             }
         }
     }
@@ -158,8 +159,69 @@ pub(super) fn has_backlog(env: &Env<'_>, replica: &ShardReplica) -> bool {
             >= env.settings.share(memory::OPEN_WRITES)
 }
 
+/// Names all keys that a read looks up one by one: first its records, and once these are at hand, their large values.
+pub(super) fn expect_lookups_of_read(
+    shard: ShardId,
+    request: &StrongRequest,
+    store: &mut Store,
+    disk: &dyn Disk,
+) -> Result<(), Unreadable> {
+    store.expect_lookups(keys_of_read(shard, request), disk)?;
+
+    // A read of one key or range names its large values itself. A transaction would do so only step by step.
+    let StrongRequest::Transact { transaction, .. } = request else { return Ok(()) };
+    let values = value_keys(shard, Some(transaction), store, disk);
+    store.expect_lookups(values, disk)
+}
+
+/// The keys of the large values that a transaction needs of its single keys, as far as their records are at hand.
+fn value_keys(
+    shard: ShardId,
+    transaction: Option<&Transaction>,
+    store: &mut Store,
+    disk: &dyn Disk,
+) -> Vec<Key> {
+    let steps = transaction.into_iter().flat_map(|transaction| &transaction.0);
+
+    let mut keys = Vec::new();
+    for client_key in steps.flat_map(keys_whose_values_are_read) {
+        let data_key = store_key::data(shard, client_key);
+        if store.is_at_hand(&data_key, disk)
+            && let Ok(Some((record, _))) = store.get(&data_key, disk)
+            && let Some(value_key) = key_record::value_key_of(&data_key, &record)
+        {
+            keys.push(Key::from_slice(&value_key));
+        }
+    }
+    keys
+}
+
+/// The single keys whose values a step compares, returns or keeps.
+fn keys_whose_values_are_read(step: &Step) -> Vec<&Bytes> {
+    match step {
+        Step::If { compares, .. } => compares
+            .iter()
+            .filter(|compare| matches!(compare.operand, Operand::Value(_)))
+            .filter_map(|compare| compare.keys.only_key())
+            .collect(),
+        Step::Read(range) if range.needs_values() => range.keys.only_key().into_iter().collect(),
+        Step::Put { key, value: None, .. } | Step::Put { key, previous: Detail::Values, .. } => {
+            Vec::from([key])
+        }
+        Step::Delete { keys, previous: Detail::Values } => keys.only_key().into_iter().collect(),
+        Step::Read(_) | Step::Put { .. } | Step::Delete { .. } => Vec::new(),
+    }
+}
+
+fn transaction_of(change: &Change) -> Option<&Transaction> {
+    match change {
+        Change::Transact { transaction, .. } => Some(transaction),
+        _ => None,
+    }
+}
+
 /// The keys in the store that a read looks up one by one.
-pub(super) fn keys_of_read(shard: ShardId, request: &StrongRequest) -> impl Iterator<Item = Key> {
+fn keys_of_read(shard: ShardId, request: &StrongRequest) -> impl Iterator<Item = Key> {
     let (key, transaction) = match request {
         StrongRequest::Get { key, .. } => (Some(key), None),
         StrongRequest::Range { range, .. } => (range.keys.only_key(), None),

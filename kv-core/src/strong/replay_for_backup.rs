@@ -119,7 +119,8 @@ fn first_damage(shard: ShardId, store: &mut Store, disk: &dyn Disk) -> Option<Re
     None
 }
 
-/// Fails if a record has a large value that cannot be read.
+/// Fails if a record has a large value that cannot be read. Damage to newer tables does not matter, because a large
+/// value never changes.
 fn check_large_value(
     key: &[u8],
     encoded: &[u8],
@@ -127,7 +128,7 @@ fn check_large_value(
     disk: &dyn Disk,
 ) -> Result<(), ReadFault> {
     if let Some(value_key) = key_record::value_key_of(key, encoded) {
-        key_record::with_value(encoded, store.peek(&value_key, disk)?.as_deref())?;
+        key_record::with_value(encoded, store.peek_despite_damage(&value_key, disk).as_deref())?;
     }
     Ok(())
 }

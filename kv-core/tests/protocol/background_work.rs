@@ -107,6 +107,10 @@ fn a_replica_with_a_backlog_flushes_no_tiny_tables() {
     const KEYS: usize = 600;
     let mut net = cluster(3);
     let follower = (leader(&net) + 1) % 3;
+    // An overwrite reads no large value, so it takes long keys to give each record a block of its own.
+    let write = |net: &mut Net, number: usize| {
+        written(net, leader(net), put(&format!("{number:.<1000}"), "v"));
+    };
     (0..KEYS).for_each(|number| write(&mut net, number));
     net.change(follower, AdminRequest::Compact.into());
     net.run(1_000);

@@ -97,11 +97,28 @@ fn a_read_on_a_damaged_follower_repairs_it() {
 }
 
 #[test]
-fn a_damaged_leader_hands_over_and_is_repaired() {
+fn a_leader_that_cannot_read_a_large_value_hands_over_and_is_repaired() {
     let mut net = filled(3);
     let first = leader(&net);
     damage_tables(&mut net, first);
     for number in 0..40 {
+        assert_eq!(read(&mut net, first, number).map(|value| value.len()), Some(2_000));
+    }
+    assert_repaired(&mut net);
+    assert_ne!(leader(&net), first);
+}
+
+#[test]
+fn a_leader_that_cannot_apply_a_write_hands_over_and_is_repaired() {
+    // An overwrite reads only a small value, so only that can be in its way.
+    let mut net = Net::cluster(3);
+    for number in 0..200 {
+        written(&mut net, number % 3, number, &"v".repeat(250));
+    }
+    net.run(1_000);
+    let first = leader(&net);
+    damage_tables(&mut net, first);
+    for number in 0..200 {
         written(&mut net, first, number, &format!("new {number}"));
         assert_eq!(read(&mut net, first, number), Some(format!("new {number}").into()));
     }

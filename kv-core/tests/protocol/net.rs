@@ -41,6 +41,7 @@ struct Host {
     answers: BTreeMap<RequestId, Answer>,
     /// The reads that only [`Net::end_prefetches`] ends.
     prefetches: Vec<(PrefetchId, Prefetch)>,
+    reads_of_jobs: u64,
     /// Whether the node may wait for a read of its slow disk.
     may_block: bool,
 }
@@ -148,6 +149,7 @@ impl Net {
             syncing: None,
             answers,
             prefetches,
+            reads_of_jobs: 0,
             may_block: false,
         });
         self.start(index);
@@ -235,6 +237,11 @@ impl Net {
         }
         self.deliver();
         reads.len() as u64
+    }
+
+    /// How many reads of their disks the jobs of all nodes have made.
+    pub(crate) fn reads_of_jobs(&self) -> u64 {
+        self.hosts.iter().map(|host| host.reads_of_jobs).sum()
     }
 
     /// Chooses whether new links find outdated folders. If not, each end takes the other for too old to be checked.
@@ -492,7 +499,10 @@ impl Net {
             }
         }
         for (id, job) in done {
-            let result = job.run(&mut self.hosts[index].disk);
+            let host = &mut self.hosts[index];
+            let reads_before = host.disk.reads();
+            let result = job.run(&mut host.disk);
+            host.reads_of_jobs += host.disk.reads() - reads_before;
             self.handle(index, Input::JobDone { id, result });
         }
         if wants_sync && !self.stuck_disks {

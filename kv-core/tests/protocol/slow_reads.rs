@@ -93,7 +93,8 @@ fn cold_keys_are_read_side_by_side_and_never_by_the_node_itself() {
         };
         let ids: Vec<RequestId> = (0..8).map(|number| net.request(0, request(number))).collect();
         let rounds = end_reads(&mut net);
-        assert!(rounds.len() <= 4 && 4 <= rounds[0], "{rounds:?}");
+        // In `strong`, the first round fetches the records, and the second their large values.
+        assert!(rounds.len() <= 4 && rounds.iter().take(2).any(|reads| 4 <= *reads), "{rounds:?}");
         assert_eq!(reads(&mut net) - before, rounds.iter().sum::<u64>());
         for (number, id) in ids.into_iter().enumerate() {
             assert!(net.answer(0, id).is_some_and(Result::is_ok));
@@ -237,19 +238,22 @@ fn a_write_to_more_blocks_than_the_cache_holds_is_never_read_by_the_node_itself(
             })
             .collect();
         net.ask(0, strong::put(key, "small")).unwrap();
-        net.ask(0, strong::put(&format!("{key}+"), &neighbour)).unwrap();
+        // A large value would not be stored between the keys, so most of the bytes are in the neighbour's key.
+        let neighbour_key = format!("{key}+{}", &neighbour[..1_000]);
+        net.ask(0, strong::put(&neighbour_key, &neighbour[1_000..1_250])).unwrap();
     }
     net.run(1_000);
     (0..3).for_each(|node| net.change(node, Request::Admin(AdminRequest::Compact)));
     net.run(1_000);
     (0..3).for_each(|node| net.disk(node).set_slow_reads(true));
     let request = strong::write(keys.iter().map(|key| strong::put_operation(key, "new")).collect());
-    let before = reads(&mut net);
+    // The write fills a memtable, so jobs read the disk too.
+    let before = reads(&mut net) - net.reads_of_jobs();
     let write = net.request(0, request);
     let prefetches: u64 = end_reads(&mut net).iter().sum();
     assert!(net.answer(0, write).is_some_and(Result::is_ok), "{:?}", net.answer(0, write));
-    // The write fills a memtable, and the jobs read the indexes of the new tables.
-    assert!(1_000 < prefetches && reads(&mut net) - before < prefetches + 20);
+    assert!(1_000 < prefetches, "{prefetches}");
+    assert_eq!(reads(&mut net) - net.reads_of_jobs() - before, prefetches);
 }
 
 /// Node 1 has 16 KiB for held writes, and an empty cache. No disk is slow yet.

@@ -259,7 +259,7 @@ fn a_crash_at_any_operation_loses_nothing_acknowledged() {
 }
 
 const SEEDS: u64 = 6;
-const STEPS: u64 = 400;
+const STEPS: u64 = 600;
 const SUBSETS: u64 = 3;
 
 /// Repeated crashes, each in the state that the previous one has left.

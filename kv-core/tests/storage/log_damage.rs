@@ -436,6 +436,21 @@ fn full_segments_are_verified_once_they_are_durable() {
 }
 
 #[test]
+fn a_verification_that_lacks_file_descriptors_is_repeated() {
+    let mut history = log(SEGMENT_BYTES);
+    history.put("a", vec![0; 300]);
+    history.put("b", vec![0; 300]);
+    let History { store, disk, .. } = &mut history;
+    disk.sync_log(store.end()).unwrap();
+    store.synced(store.end());
+
+    let (id, verification) = store.next_job().expect("a full segment is durable");
+    store.job_done(id, Err(DiskError::Exhausted(String::new())), disk);
+    store.retry(disk);
+    assert_eq!(store.next_job().map(|(_, job)| job), Some(verification));
+}
+
+#[test]
 fn verification_ignores_a_segment_that_was_removed_meanwhile() {
     let mut history = log(SEGMENT_BYTES);
     history.put("a", vec![0; 300]);

@@ -243,7 +243,7 @@ fn encode_storage_work(store: &StorageStatus, out: &mut Families<'_>) -> fmt::Re
     let or_nan = |factor: Option<Quotient>| factor.map_or(f64::NAN, f64::from);
     let help = "Bytes written to disk per byte in batches.";
     out.gauge("kv_storage_write_amplification", help, or_nan(store.write_amplification))?;
-    let help = "Bytes of all tables per byte of the deepest level.";
+    let help = "Bytes of all tables per byte of the deepest level and the value tables.";
     out.gauge("kv_storage_space_amplification", help, or_nan(store.space_amplification))
 }
 

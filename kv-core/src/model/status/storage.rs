@@ -53,7 +53,7 @@ pub struct StorageStatus {
     pub written: WrittenBytes,
     /// Bytes written to the log and to tables per byte in batches, once there was a batch.
     pub write_amplification: Option<Quotient>,
-    /// Bytes of all tables per byte of the deepest level in use, once there is a table.
+    /// Bytes of all tables per byte of the deepest level in use and of the value tables, once there is a table.
     pub space_amplification: Option<Quotient>,
     /// The number of running jobs, such as flushes and compactions.
     pub jobs: u64,

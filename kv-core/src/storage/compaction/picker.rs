@@ -110,13 +110,15 @@ fn most_oversized_level(manifest: &Manifest, options: &StoreOptions) -> Option<u
 
 /// Whether level 0 has enough tables for a merge.
 ///
-/// That merge rewrites all of level 1. If the tables are small, as when their large values went elsewhere, level 0
-/// waits for some more, so that level 1 is rewritten less often.
+/// That merge rewrites all of level 1. If the tables are small because their large values went to the last level,
+/// level 0 waits for some more, so that level 1 is rewritten less often.
 fn is_level_0_due(manifest: &Manifest, options: &StoreOptions) -> bool {
     let tables = manifest.levels[0].len() as u64;
-    let tables_max = (LEVEL_0_WAIT_FACTOR * options.level_0_tables).min(LEVEL_0_WAIT_MAX);
+    let tables_max =
+        LEVEL_0_WAIT_FACTOR.saturating_mul(options.level_0_tables).min(LEVEL_0_WAIT_MAX);
     let is_small = LEVEL_1_RATIO_MAX * bytes(&manifest.levels[0]) < bytes(&manifest.levels[1]);
-    let waits = is_small && tables < tables_max;
+    let has_value_tables = !manifest.levels[LAST_LEVEL].is_empty();
+    let waits = has_value_tables && is_small && tables < tables_max;
     options.level_0_tables <= tables && !waits
 }
 
@@ -289,6 +291,7 @@ mod tests {
             manifest.levels[0] =
                 (1..=tables).map(|number| table(number, "a", "z", bytes)).collect();
             manifest.levels[1] = alloc::vec![table(99, "a", "z", 100)];
+            manifest.levels[LAST_LEVEL] = alloc::vec![table(100, "y", "z", 100)];
             pick(&manifest, &options(), false).is_some()
         };
         assert!(is_due(4, 7) && !is_due(4, 6), "a quarter of level 1 is enough");

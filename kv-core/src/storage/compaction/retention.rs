@@ -9,8 +9,8 @@ use serde::Serialize;
 
 use super::super::memtable::Version;
 use super::super::range_tombstones::Ranges;
-use crate::storage::ANY_SERIAL;
 use crate::storage::table::{KeyRange, TableMeta};
+use crate::storage::{ANY_SERIAL, Suspect};
 
 /// Where older versions may exist outside the *inputs*, the tables or memtables that are being rewritten.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -23,19 +23,34 @@ pub(in super::super) enum OlderVersions {
 impl OlderVersions {
     /// The keys that these tables span.
     pub(in super::super) fn in_tables<'a>(tables: impl IntoIterator<Item = &'a TableMeta>) -> Self {
-        let mut spans: Vec<_> = tables.into_iter().map(|table| &table.properties).collect();
-        spans.sort_by(|one, other| one.first.cmp(&other.first));
+        let span_of = |table: &TableMeta| KeyRange {
+            start: table.properties.first.clone(),
+            end: table.properties.end.clone(),
+        };
+        Self::in_ranges(tables.into_iter().map(span_of).collect())
+    }
 
-        let mut ranges: Vec<KeyRange> = Vec::new();
-        for span in spans {
-            match ranges.last_mut() {
-                Some(last) if span.first <= last.end => {
-                    last.end = span.end.clone().max(last.end.clone());
-                }
-                _ => ranges.push(KeyRange { start: span.first.clone(), end: span.end.clone() }),
+    /// Adds the keys whose versions may have been lost.
+    pub(in super::super) fn and_in(self, suspects: &[Suspect]) -> Self {
+        let Self::Within(mut ranges) = self else { return self };
+        for Suspect { start, end, .. } in suspects {
+            ranges.push(KeyRange { start: start.clone(), end: end.clone() });
+        }
+        Self::in_ranges(ranges)
+    }
+
+    /// Sorts any ranges, and joins those that overlap.
+    fn in_ranges(mut ranges: Vec<KeyRange>) -> Self {
+        ranges.sort_by(|one, other| one.start.cmp(&other.start));
+
+        let mut joined: Vec<KeyRange> = Vec::new();
+        for range in ranges {
+            match joined.last_mut() {
+                Some(last) if range.start <= last.end => last.end = range.end.max(last.end.clone()),
+                _ => joined.push(range),
             }
         }
-        Self::Within(ranges)
+        Self::Within(joined)
     }
 
     /// Whether any key from `start` up to but not including `end` may have an older version.

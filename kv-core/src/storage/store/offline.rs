@@ -22,6 +22,7 @@ use crate::storage::log_reader::{Item, Reader};
 use crate::storage::log_recovery::{Chain, SegmentFile};
 use crate::storage::log_writer::Log;
 use crate::storage::manifest::{self, AddedTable, Edit, Flushed, LogStart, Manifest};
+use crate::storage::table::successor;
 use crate::storage::{
     Batch, Damage, Direction, Flush, OpenError, StoreOptions, Unreadable, log_recovery,
 };
@@ -183,6 +184,12 @@ impl Store {
                 Err(unreadable) => return Some(unreadable),
             }
         }
+    }
+
+    /// Looks up a key as a scan that skips damage finds it. The value may be outdated, if a newer version is unreadable.
+    pub(crate) fn peek_despite_damage(&self, key: &[u8], disk: &dyn Disk) -> Option<Vec<u8>> {
+        let mut scan = self.scan(key, Some(&successor(key)), Direction::Forward).skipping_damage();
+        scan.next(disk).ok()?.map(|item| item.value.to_vec())
     }
 
     /// Saves a store from [`Self::open_despite_damage`]: writes the readable changes of its log and `batch` to a table,

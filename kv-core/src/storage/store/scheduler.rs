@@ -45,6 +45,9 @@ pub(super) struct Work {
     /// Whether a compaction or a sweep is in progress: from the moment it is chosen until the manifest lists its
     /// output. The two exclude each other.
     is_compacting: bool,
+    /// Whether a merge has ended since a sweep last rewrote a table. Sweeps then go first, or a busy store would never
+    /// get to them.
+    sweeps_go_first: bool,
     /// Files that nothing refers to any more.
     garbage: Vec<FileId>,
     /// The number that the next table gets.
@@ -175,6 +178,26 @@ impl Store {
         });
     }
 
+    /// Ends the suspicion of those keys from `start` up to but not including `end` that a removed range has hidden since
+    /// the loss. Use this only for keys that need no repair once they are removed.
+    pub fn forget_removed_suspects(&mut self, start: &[u8], end: &[u8]) {
+        // A snapshot from before the removal must still fail to read these keys.
+        if self.tables.manifest.suspects.is_empty() || !self.snapshots.is_empty() {
+            return;
+        }
+
+        let pieces = self.removed_ranges().flat_map(|ranges| ranges.pieces());
+        let removed: Vec<KeyRange> = pieces
+            .filter(|piece| start <= piece.start && piece.end <= end)
+            .map(|piece| KeyRange { start: piece.start.clone(), end: piece.end.clone() })
+            .collect();
+        for keys in removed {
+            if !self.has_suspects(&keys.start, &keys.end) {
+                self.mark_repaired(&keys.start, &keys.end);
+            }
+        }
+    }
+
     /// Has the manifest record the number of the log's newest batch, once that batch is durable.
     ///
     /// Call this before the node stops. The next start can then notice if the end of the log has gone missing, which
@@ -220,6 +243,7 @@ impl Work {
             running: BTreeMap::new(),
             pending: VecDeque::new(),
             is_compacting: false,
+            sweeps_go_first: false,
             garbage: Vec::new(),
             next_table: manifest.next_table,
             generation: manifest.generation,

@@ -18,7 +18,6 @@ use super::super::table::TableMeta;
 use super::{LEVEL_0_MAX, Store};
 use crate::model::id::FileId;
 use crate::primitives::injected_bugs::{Bug, is_injected};
-use crate::storage::ANY_SERIAL;
 use crate::storage::disk::Disk;
 
 /// An ordinary pass leaves a table alone unless more than this percentage of it is dead. So it writes at most one and a
@@ -45,6 +44,10 @@ pub(super) struct Reclaim {
     /// Whether a pass is due whatever `dead_bytes` says. That is so if an unknown amount of data is dead, as after the
     /// removal of a range or a restart, and if the last pass had to skip tables that may fit now.
     has_dead_range: bool,
+    /// Whether the last pass has spared tables that a pass on a full disk would rewrite.
+    has_spared_tables: bool,
+    /// Whether snapshots were held when the last pass began. The data that they keep alive needs another pass.
+    has_spared_snapshots: bool,
     pass: Option<Pass>,
 }
 
@@ -134,19 +137,25 @@ impl Store {
     /// Starts to reclaim space if enough data is dead, or if any is and the disk is full. Call this every few
     /// seconds.
     pub fn reclaim_if_due(&mut self) {
-        let Reclaim { dead_bytes, has_dead_range, .. } = self.reclaim;
+        let Reclaim { dead_bytes, has_dead_range, has_spared_tables, has_spared_snapshots, .. } =
+            self.reclaim;
 
         // On a full disk, any dead data justifies a pass. But each pass flushes one more table to level 0, and a full
         // disk may be unable to compact that level. So once the level is half full, the store lets deletes pile up, and
         // one flush covers many. It waits until they have used up the log space that they may borrow from the reserve.
         let is_level_0_half_full = LEVEL_0_MAX / 2 <= self.tables.manifest.levels[0].len();
         let collects_deletes = is_level_0_half_full && self.can_lend_for_deletes();
-        let is_urgent = dead_bytes > 0 && self.is_full() && !collects_deletes;
-        let is_due = has_dead_range || self.is_worth_reclaiming(dead_bytes) || is_urgent;
+        let is_urgent =
+            (dead_bytes > 0 || has_spared_tables) && self.is_full() && !collects_deletes;
 
-        // A snapshot keeps dead data alive, so a pass waits for its release, unless the disk is full.
-        let may_begin = !self.reclaim.is_active() && (self.snapshots.is_empty() || self.is_full());
-        if is_due && may_begin && reclaims_by_itself() {
+        // A snapshot may keep a dead range alive, so the pass for that waits for its release, unless the disk is full.
+        // Counted dead bytes cannot wait, because a backup may take hours, and overwrites go on meanwhile.
+        let can_free_range = has_dead_range && (self.snapshots.is_empty() || self.is_full());
+        let can_free_spared = has_spared_snapshots && self.snapshots.is_empty() && !self.is_full();
+        let is_due =
+            can_free_range || can_free_spared || self.is_worth_reclaiming(dead_bytes) || is_urgent;
+
+        if is_due && !self.reclaim.is_active() && reclaims_by_itself() {
             let dead_percent = if !self.is_full() {
                 DEAD_PERCENT
             } else if is_level_0_half_full {
@@ -215,7 +224,13 @@ impl Store {
             lacked_room: false,
             freed: false,
         };
-        self.reclaim = Reclaim { dead_bytes, has_dead_range, pass: Some(pass) };
+        self.reclaim = Reclaim {
+            dead_bytes,
+            has_dead_range,
+            has_spared_tables: dead_percent > DEAD_PERCENT_IF_FULL,
+            has_spared_snapshots: !self.snapshots.is_empty(),
+            pass: Some(pass),
+        };
     }
 
     /// Takes the next sweep of the pass, which will write the file `output`. Returns `None` while the pass waits for
@@ -262,8 +277,7 @@ impl Store {
                 older,
                 table: table.clone(),
                 level: level as u64,
-                // Every snapshot sees the changes up to the oldest one.
-                seen_by_all: self.snapshots.first().copied().unwrap_or(ANY_SERIAL),
+                snapshots: self.snapshots.clone(),
                 // A suspect is a range of keys that may have lost changes to a damaged table, and is not repaired yet.
                 keeps_removals: !manifest.suspects.is_empty(),
                 dead_percent: pass.dead_percent,

@@ -23,7 +23,7 @@ use crate::model::time::Mono;
 use crate::storage::{PASSED_MAX, Waits};
 use crate::strong::Env;
 use crate::strong::command::first_portion;
-use crate::strong::prefetch::{has_missed, keys_of_read};
+use crate::strong::prefetch::{expect_lookups_of_read, has_missed};
 use crate::strong::shard::replica::ShardReplica;
 use crate::strong::shard::watch_feed::Feed;
 use crate::strong::state::{Bounds, Failure, State, View, WorkLimit};
@@ -76,7 +76,7 @@ impl<'a> Reader<'a> {
 
             // A block was not in memory. Name all keys of the request, so that their blocks are fetched side by side.
             if has_missed(&result) {
-                store.expect_lookups(keys_of_read(state.shard(), request), disk)?;
+                expect_lookups_of_read(state.shard(), request, store, disk)?;
             }
             result
         });

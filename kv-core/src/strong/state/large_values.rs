@@ -84,11 +84,7 @@ impl View<'_> {
         stored: &KeyRecord<'_>,
     ) -> Result<Record, ReadFault> {
         let mut record = stored.for_client(self.now);
-        if let Some(reference) = stored.large_value() {
-            self.visit_large_values(&[reference], |_, value| {
-                record.value = Bytes::copy_from_slice(value);
-            })?;
-        }
+        self.fill_in([(&mut record, stored.large_value())])?;
         Ok(record)
     }
 

@@ -65,13 +65,22 @@ pub(super) type Visitor<'a> = dyn FnMut(&[u8], &[u8]) -> Result<bool, Failure> +
 impl View<'_> {
     /// The current record under a key.
     pub(in crate::strong) fn get(&mut self, key: &[u8]) -> Result<Option<Record>, ReadFault> {
-        let current = self.info.revision;
-        let Some(encoded) = self.encoded_record(key, current)? else { return Ok(None) };
-        if self.deletions.hides(key, &encoded, current)? {
-            return Ok(None);
-        }
+        // Decoding the record where it is stored saves a copy.
+        let mut large_value = None;
+        let decode = |encoded: &[u8]| -> Result<Option<Record>, ReadFault> {
+            if self.deletions.hides(key, encoded, self.info.revision)? {
+                return Ok(None);
+            }
+            let stored = KeyRecord::decode(encoded)?;
+            large_value = stored.large_value();
+            Ok(Some(stored.for_client(self.now)))
+        };
+        let found = self.store.get_with(&store_key::data(self.shard, key), self.disk, decode)?;
+        let Some((decoded, _)) = found else { return Ok(None) };
+        let Some(mut record) = decoded? else { return Ok(None) };
 
-        self.record_with_value(&KeyRecord::decode(&encoded)?).map(Some)
+        self.fill_in([(&mut record, large_value)])?;
+        Ok(Some(record))
     }
 
     /// Reads the beginning of a range, until it has about `bytes_max` bytes or the `scan_budget` is spent. If more may
@@ -255,7 +264,8 @@ impl View<'_> {
 
                 // An old value that was replaced after the revision takes precedence over the current record.
                 let old = replaced.take(&last_key, scan_budget)?;
-                let encoded = old.as_deref().or(current.filter(|_| has_reached_next));
+                let current_of_key = if has_reached_next { current } else { None };
+                let encoded = old.as_deref().or(current_of_key);
                 let cost = 1 + encoded.map_or(0, <[u8]>::len) / BYTES_PER_BUDGET_UNIT;
                 *scan_budget = scan_budget.saturating_sub(cost);
 

@@ -41,8 +41,7 @@ impl Store {
             .install_job()
             .or_else(|| self.flush_job())
             .or_else(|| self.removal_job())
-            .or_else(|| self.compaction_job())
-            .or_else(|| self.sweep_job())
+            .or_else(|| self.rewriting_job())
             .or_else(|| self.verification_job())?;
 
         self.work.started_jobs += 1;
@@ -136,6 +135,18 @@ impl Store {
         Some(DueJob { job: Job::Remove { files }, running: Running::Remove })
     }
 
+    /// Starts a compaction or a sweep. Only one of them runs at a time, so they take turns if both are due.
+    fn rewriting_job(&mut self) -> Option<DueJob> {
+        if self.work.sweeps_go_first && self.reclaim.is_active() {
+            // A sweep waits until the inputs of the last merge are removed. No compaction may overtake it meanwhile.
+            if self.work.is_removing() {
+                return None;
+            }
+            return self.sweep_job().or_else(|| self.compaction_job());
+        }
+        self.compaction_job().or_else(|| self.sweep_job())
+    }
+
     /// Starts the next compaction. Dropping or moving a table needs no merge, but only a new manifest.
     fn compaction_job(&mut self) -> Option<DueJob> {
         if !self.work.may_compact() {
@@ -196,9 +207,9 @@ impl Store {
         let compaction = Compaction {
             runs,
             level: level as u64,
-            // While keys are suspect, the merge must keep removals and serial numbers. Reads need both to tell whether
+            // The merge must keep the removals and serial numbers of suspect keys. Reads need both to tell whether
             // a suspect key has changed since the loss.
-            older: if manifest.suspects.is_empty() { older } else { OlderVersions::Anywhere },
+            older: older.and_in(&manifest.suspects),
             numbers: TableNumbers { first: self.work.next_table, count: most_tables },
             table_bytes: self.options.table_bytes,
             boundaries: next_level.map(|table| table.properties.first.clone()).collect(),

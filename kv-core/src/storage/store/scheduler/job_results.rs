@@ -10,7 +10,7 @@
 use alloc::vec::Vec;
 
 use super::{Pending, Running, Slots};
-use crate::model::id::{FileId, JobId};
+use crate::model::id::{FileId, JobId, LogPosition};
 use crate::primitives::invariant;
 use crate::storage::compaction::{Compaction, FlushedTables};
 use crate::storage::disk::{Disk, DiskError};
@@ -160,6 +160,7 @@ impl Store {
         let written = TableTotals::of(&new);
         self.counts.table_bytes += written.bytes;
         self.reclaim.on_freed();
+        self.work.sweeps_go_first = false;
 
         let old = sweep.table.file;
         let replace = new.map(|new| Replacement { old, new });
@@ -204,6 +205,7 @@ impl Store {
         let written = TableTotals::of(&tables);
         self.counts.table_bytes += written.bytes;
         self.reclaim.on_compacted(compaction, &tables);
+        self.work.sweeps_go_first = true;
 
         self.queue_compaction_edit(Edit {
             remove: compaction.inputs().map(|table| table.file).collect(),
@@ -269,7 +271,14 @@ impl Store {
                 }
             }
             Running::Compact(_) | Running::Sweep(_) => self.work.is_compacting = false,
-            Running::Install { .. } | Running::Remove | Running::Verify(_) => {}
+            // A table waits for its next turn. A segment of the log is verified only once, so it must not miss that.
+            Running::Verify(file) => {
+                if let Some(segment) = self.log.segments.get(file) {
+                    let end = LogPosition { segment: *file, offset: segment.bytes };
+                    self.log.segments_to_verify.push_front(end);
+                }
+            }
+            Running::Install { .. } | Running::Remove => {}
         }
     }
 

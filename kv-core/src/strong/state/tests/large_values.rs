@@ -4,6 +4,7 @@ use super::*;
 use crate::format::strong::EventPlace;
 use crate::model::release::ClusterVersion;
 use crate::model::request::strong::{Compare, Operand, Order, Relation};
+use crate::storage::Waits;
 use crate::storage::disk::Disk;
 use crate::strong::{ValueMismatch, check_large_values};
 
@@ -13,6 +14,30 @@ impl Machine {
     /// A machine that keeps every value with its key, for comparison.
     fn without_large_values() -> Self {
         Self { small_bytes_max: u32::MAX, ..Self::new() }
+    }
+
+    /// A machine whose first ten keys each have their value in another table.
+    fn on_slow_disk_with_scattered_values() -> Self {
+        let mut machine = Self::new();
+        let mut rng = Rng::new(1);
+        for key in 0..10 {
+            machine.put_value(key, random_bytes(VALUE_BYTES, &mut rng));
+            machine.put_value(999, random_bytes(32_000, &mut rng));
+        }
+        machine.disk.set_slow_reads(true);
+        machine
+    }
+
+    /// Repeats an attempt until it returns true, and carries out its reads in between. Returns how often it waited.
+    fn count_waits(&mut self, mut attempt: impl FnMut(&mut Self) -> bool) -> u32 {
+        let mut waits = 0;
+        while !attempt(self) {
+            waits += 1;
+            while let Some((id, read)) = self.store.next_prefetch() {
+                self.store.prefetched(id, read.run(&self.disk).as_ref());
+            }
+        }
+        waits
     }
 
     /// Applies a change as the leader of an upgraded cluster encodes it.
@@ -252,31 +277,75 @@ fn only_reads_of_a_missing_value_fail_and_they_report_damage() {
 
 #[test]
 fn a_page_from_a_slow_disk_waits_for_all_its_values_at_once() {
-    let mut machine = Machine::new();
-    let mut rng = Rng::new(1);
-    // Each value is in another table, and the keys are in the memtable.
-    for key in 0..10 {
-        machine.put_value(key, random_bytes(VALUE_BYTES, &mut rng));
-        machine.put_value(999, random_bytes(32_000, &mut rng));
-    }
-    machine.disk.set_slow_reads(true);
-
-    let Machine { state, store, disk, .. } = &mut machine;
+    let mut machine = Machine::on_slow_disk_with_scattered_values();
     let range = Range::of(KeyRange::of_prefix(b"k00"));
-    let mut waits = crate::storage::Waits::default();
-    for wait_count in 0.. {
-        let page = store.attempt(&mut waits, disk, |store, disk| {
+
+    let mut page_waits = Waits::default();
+    let waits = machine.count_waits(|Machine { state, store, disk, .. }| {
+        let page = store.attempt(&mut page_waits, disk, |store, disk| {
             state.view(LogTime(0), store, disk).read_part(&range, u64::MAX, 1_000)
         });
-        if let Poll::Ready(page) = page {
-            assert_eq!(page.unwrap().0.records.len(), 10);
-            assert!((1..=4).contains(&wait_count), "{wait_count}");
-            break;
-        }
-        while let Some((id, read)) = store.next_prefetch() {
-            store.prefetched(id, read.run(disk).as_ref());
-        }
+        page.map(|page| assert_eq!(page.unwrap().0.records.len(), 10)).is_ready()
+    });
+    assert!((1..=4).contains(&waits), "{waits}");
+}
+
+#[test]
+fn an_entry_on_a_slow_disk_waits_for_the_values_of_all_its_steps_at_once() {
+    let mut machine = Machine::on_slow_disk_with_scattered_values();
+    let read = |key| Step::Read(Range::of(KeyRange::of_key(&key_of(key))));
+    let steps = (0..10).map(read).chain([put_step(key_of(20), "new".into())]);
+    let command =
+        Command { stamp: machine.now, keeps_history: true, change: transaction_of(steps) };
+    let id = EntryId { term: Term(1), index: machine.state.applied().next() };
+    let entry = Entry { id, payload: Payload::Command(command.encode()) };
+
+    let mut prefetch = EntryPrefetch::default();
+    let waits = machine.count_waits(|Machine { state, store, disk, .. }| {
+        let result = state.apply(&entry, Some(prefetch.pausing_after(50)), store, disk);
+        result.map_or_else(|error| error != NotApplied::Waiting, |_| true)
+    });
+    assert_eq!(machine.state.applied(), id.index);
+    assert!((1..=4).contains(&waits), "{waits}");
+}
+
+#[test]
+fn values_are_freed_while_an_older_snapshot_is_held() {
+    let mut machine = Machine::new();
+    let mut rng = Rng::new(1);
+    let _backup = machine.store.snapshot();
+    for _ in 0..500 {
+        machine.put_value(0, random_bytes(VALUE_BYTES, &mut rng));
     }
+
+    machine.clean_up(Retention { bytes: 0, ..FOREVER });
+    let bytes = machine.store.view().table_bytes();
+    assert!(bytes < 100 * VALUE_BYTES, "{bytes}");
+}
+
+#[test]
+fn a_damaged_table_of_records_hides_no_value_from_the_backup_of_a_stopped_node() {
+    let mut machine = Machine::new();
+    let mut rng = Rng::new(1);
+    for key in 0..10 {
+        machine.put_value(key, random_bytes(VALUE_BYTES, &mut rng));
+    }
+    machine.store.flush();
+
+    // The second table of level 0 spans the values, because it also has a key of another keyspace.
+    let mut batch = Batch::default();
+    batch.put(b"a", b"");
+    batch.put(b"z", b"");
+    machine.store.apply(&batch, &mut machine.disk).unwrap();
+    machine.store.flush();
+    machine.run_jobs();
+    let newest = machine.store.view().levels[0].tables[0].clone();
+    machine.disk.flip(newest.file, newest.bytes - 1, 0).unwrap();
+    let (store, _) = Store::open(StoreOptions::SIMULATED, &mut machine.disk).unwrap();
+
+    let key = store_key::large_value(SHARD, EventPlace { revision: Revision(2), position: 0 });
+    assert!(store.peek(&key, &machine.disk).is_err());
+    assert!(store.peek_despite_damage(&key, &machine.disk).is_some());
 }
 
 #[test]
