@@ -36,7 +36,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use kv_core::io::Input;
 use kv_core::model::Keyspace;
-use kv_core::model::error::{RequestError, Unavailable, Unknown};
+use kv_core::model::error::{Unavailable, Unknown};
 use kv_core::model::event::EventKind;
 use kv_core::model::id::RequestId;
 use kv_core::model::request::Request;
@@ -328,13 +328,6 @@ impl Clients {
         let is_repeated = self.requests.try_repeat(testbed, &mut self.reminders, id, &outcome);
         if !is_repeated {
             self.close(testbed, id, outcome);
-            return;
-        }
-
-        let is_too_large =
-            matches!(outcome, Err(RequestError::Unavailable(Unavailable::ReplyTooLarge { .. })));
-        if is_too_large && let Some(Purpose::Exchange { number, .. }) = self.requests.purpose(id) {
-            Arc::make_mut(&mut self.exchanges[number]).has_outgrown_reply_limit = true;
         }
     }
 

@@ -12,7 +12,6 @@ use kv_core::model::error::{Conflict, Invalid, RequestError, Unavailable};
 use kv_core::model::id::NodeId;
 use kv_core::model::request::strong::{LeaseAction, Step, StrongRequest};
 use kv_core::model::time::Micros;
-use kv_core::storage::disk::memory::MemoryDisk;
 
 use crate::check::Evidence;
 use crate::check::consistency::{Guarantee, Violation};
@@ -122,23 +121,9 @@ fn is_excused(run: &Evidence<'_>, exchange: &Exchange, error: &RequestError) -> 
             let mut actions = run.testbed.actions().iter().map(|timed| &timed.action);
             actions.any(|action| action.damages_table() && action.node() == node)
         }
-        RequestError::Unavailable(Unavailable::ScanTimeout)
-            if is_repeated_on_slow_disk(run, exchange) =>
-        {
-            true
-        }
         // A scan may time out while a node is still restoring the keys that it has lost to disk damage.
         _ => exchange.has_met_lost_keys,
     }
-}
-
-/// Whether a request had to do its work twice, on a node whose reads take time.
-///
-/// The simulator gives some requests a reply limit that nothing fits. A scan of several rounds learns that only when it
-/// finds a record. On slow disks, these rounds may take half of the short timeout of a trial, so they do not fit twice.
-fn is_repeated_on_slow_disk(run: &Evidence<'_>, exchange: &Exchange) -> bool {
-    let has_slow_reads = run.testbed.disk(exchange.node).is_some_and(MemoryDisk::has_slow_reads);
-    exchange.has_outgrown_reply_limit && has_slow_reads
 }
 
 /// Whether a request revokes a lease, and a transaction with a delete was open during that whole request.

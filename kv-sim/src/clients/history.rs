@@ -162,8 +162,6 @@ pub(crate) struct Exchange {
     /// Whether the request is a scan that timed out while a node was restoring keys that it had lost to disk damage.
     /// The check of deadlines excuses such a scan.
     pub(crate) has_met_lost_keys: bool,
-    /// Whether the request had to begin again with a higher reply limit, in what was left of its timeout.
-    pub(crate) has_outgrown_reply_limit: bool,
     /// The number of the operation that records the same request, if an application has read or written one key.
     pub(crate) operation: Option<u64>,
 }
@@ -182,7 +180,6 @@ impl Exchange {
             ended: NEVER,
             outcome,
             has_met_lost_keys: false,
-            has_outgrown_reply_limit: false,
             operation: None,
         }
     }
