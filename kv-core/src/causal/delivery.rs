@@ -65,7 +65,8 @@ impl Delivery {
         // deliverable. It is not to blame if the writes are few but large, or still wait for their causes.
         let many = count_max / 4 + 1;
         let are_many_deliverable = || {
-            let (no_end, any_size) = (None, u64::MAX);
+            let no_end = None;
+            let any_size = u64::MAX;
             broadcast.deliverable(state, no_end, many, any_size).updates.len() == many
         };
         let is_disk_behind = broadcast.holds_too_much(state, env.settings.share(memory::BACKLOGS))

@@ -93,7 +93,7 @@ fn end_of(prefix: &[u8]) -> Bytes {
 
 /// The first small neighbours in the last level that are worth joining, and fit into one table.
 ///
-/// They must belong to one shard. Otherwise, the joined table would span the keys of that shard's future values.
+/// The tables must belong to one shard. Otherwise, the joined table would span the keys of a shard's future values.
 pub(super) fn small_neighbours(
     last_level: &[TableMeta],
     options: &StoreOptions,

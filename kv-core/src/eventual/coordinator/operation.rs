@@ -184,7 +184,8 @@ impl QuorumCall {
                 (key, options, one_write(key, Some(value), basis, options.ttl))
             }
             EventualRequest::Delete { key, basis, options } => {
-                let (no_value, no_ttl) = (None, None);
+                let no_value = None;
+                let no_ttl = None;
                 (key, options, one_write(key, no_value, basis, no_ttl))
             }
             EventualRequest::Batch { writes, options } => {
