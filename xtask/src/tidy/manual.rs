@@ -6,7 +6,7 @@
 use super::{Finding, Source};
 
 /// The most words that the manual may have, without the generated reference.
-const WORDS_MAX: usize = 46_000;
+const WORDS_MAX: usize = 45_000;
 
 /// Checks the excerpts in all documents, and the length of the manual.
 pub(super) fn check(sources: &[Source]) -> Vec<Finding> {
