@@ -94,7 +94,9 @@ fn cold_keys_are_read_side_by_side_and_never_by_the_node_itself() {
         let ids: Vec<RequestId> = (0..8).map(|number| net.request(0, request(number))).collect();
         let rounds = end_reads(&mut net);
         // In `strong`, the first round fetches the records, and the second their large values.
-        assert!(rounds.len() <= 4 && rounds.iter().take(2).any(|reads| 4 <= *reads), "{rounds:?}");
+        let is_strong = matches!(get("k0"), Request::Strong { .. });
+        let round_of_values = usize::from(is_strong);
+        assert!(rounds.len() <= 4 && 4 <= rounds[round_of_values], "{rounds:?}");
         assert_eq!(reads(&mut net) - before, rounds.iter().sum::<u64>());
         for (number, id) in ids.into_iter().enumerate() {
             assert!(net.answer(0, id).is_some_and(Result::is_ok));
