@@ -5,8 +5,8 @@
 //! answers with a *part*: some objects, and where it stopped. Once enough owners of every partition have answered, the
 //! node merges their copies as a read does, up to the position that all parts have reached.
 //!
-//! A page ends with a key, which may be a deleted one. The client's next request continues after that key, so nothing
-//! has to be kept between two pages. Pages are therefore not a snapshot, and scans repair nothing.
+//! A page ends with a key, which need not exist. The client's next request continues after that key, so nothing has to
+//! be kept between two pages. Pages are therefore not a snapshot, and scans repair nothing.
 //!
 //! The request says whose answers count:
 //!
@@ -36,6 +36,7 @@ use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scann
 use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::eventual::{EventualReply, Record, ScanRequest};
 use crate::model::request::{Coverage, ReplyLimit};
+use crate::model::ring::Ring;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono, Wall};
@@ -80,6 +81,8 @@ struct Scan {
     read_quorum: u64,
     write_quorum: u64,
     deadline: Mono,
+    /// When half of the time is over. After that, the rounds so far could not be repeated before the deadline.
+    half_time: Mono,
     /// What the current round asks for.
     range: ScanRange,
     /// The members that were reachable when the round began, except those that cannot read their part.
@@ -217,6 +220,11 @@ impl Scan {
         self.request.coverage == Coverage::Complete && !self.request.local
     }
 
+    /// The first partition after all that may hold keys of this scan.
+    fn end_partition(&self, ring: &Ring) -> u16 {
+        ring.partitions_with_prefix(&self.request.prefix).end
+    }
+
     /// The partitions of the current round.
     fn partitions(&self) -> core::ops::Range<u16> {
         self.range.start.partition.0..self.range.end
@@ -267,7 +275,7 @@ impl Scan {
 
             self.last_examined = Some(record.key.clone());
             if !record.values.is_empty() {
-                self.bytes += record.values.iter().map(|value| value.value.len()).sum::<usize>();
+                self.bytes += value_bytes(&record);
                 self.records.push(record);
             }
         }
@@ -307,6 +315,34 @@ impl Scan {
         self.range.start = next;
     }
 
+    /// The key after which the client can continue if the page ends now. `None` if the scan has made no progress.
+    ///
+    /// Rounds that have found no key are progress too. A made-up key in the last partition that they have passed says
+    /// so. It has the scan's prefix, because the API refuses to continue after any other key.
+    fn continuation(&self, ring: &Ring) -> Option<Bytes> {
+        if self.last_examined.is_some() {
+            return self.last_examined.clone();
+        }
+
+        let first = self.request.after.as_ref().map_or(0, |key| ring.partition_of(key).0);
+        let last_passed = self.range.start.partition.0.saturating_sub(1);
+        if last_passed <= first {
+            return None;
+        }
+        ring.some_key_in(PartitionId(last_passed), &self.request.prefix).map(Bytes::from)
+    }
+
+    /// Drops the last records until the others fit into the reply limit.
+    fn shorten_to_reply_limit(&mut self) {
+        let Some(reply_limit) = self.range.reply_limit else { return };
+        while reply_limit.check(self.bytes as u64).is_err()
+            && let Some(dropped) = self.records.pop()
+        {
+            self.bytes -= value_bytes(&dropped);
+            self.last_examined = self.records.last().map(|record| record.key.clone());
+        }
+    }
+
     fn is_full(&self) -> bool {
         self.records.len() as u64 >= u64::from(self.request.limit) || self.bytes >= PART_BYTES
     }
@@ -336,13 +372,16 @@ impl Scans {
         };
 
         // A key followed by a zero byte is the first possible key after it.
-        let start = match &request.after {
+        let after = match &request.after {
             Some(key) => Position {
                 partition: env.layout.ring.partition_of(key),
                 key: [key.as_ref(), &[0]].concat().into(),
             },
             None => Position::default(),
         };
+        let first_partition = env.layout.ring.partitions_with_prefix(&request.prefix).start;
+        let start =
+            after.max(Position { partition: PartitionId(first_partition), key: Bytes::new() });
 
         let range = ScanRange {
             end: start.partition.0.saturating_add(FIRST_ROUND_PARTITIONS),
@@ -355,11 +394,13 @@ impl Scans {
             reply_limit: Some(reply_limit),
         };
 
+        let timeout = rules::timeout(request.timeout, env.settings);
         let scan = Scan {
             origin: Origin::Client(id),
             read_quorum,
             write_quorum: env.settings.get(Setting::WriteQuorum),
-            deadline: env.now.mono + rules::timeout(request.timeout, env.settings),
+            deadline: env.now.mono + timeout,
+            half_time: env.now.mono + Micros(timeout.0 / 2),
             request,
             range,
             available: BTreeSet::new(),
@@ -394,7 +435,7 @@ impl Scans {
 
     /// Asks all readers of the next partitions what they hold.
     fn begin_round(&mut self, env: &mut Env<'_>, replica: &mut Replica, mut scan: Scan) {
-        scan.range.end = scan.range.end.min(env.layout.ring.partitions());
+        scan.range.end = scan.range.end.min(scan.end_partition(&env.layout.ring));
         scan.answers.clear();
         scan.next_round_at = None;
         scan.waits = Waits::default();
@@ -460,7 +501,7 @@ impl Scans {
                 if let Some(reply_limit) = scan.range.reply_limit
                     && let Err(cause) = reply_limit.check(reply_bytes_of(&part))
                 {
-                    return refuse_as_too_large(env, &scan, cause);
+                    return end_as_too_large(env, scan, cause);
                 }
                 scan.depends_on = scan.depends_on.max(at);
                 scan.note_answer(replica.id(), part);
@@ -507,8 +548,9 @@ impl Scans {
             Ok(part) => scan.note_answer(from, part),
             Err(Refusal::Unreadable) => scan.note_damaged(from),
             Err(Refusal::ReplyTooLarge(bytes)) => {
-                refuse_as_too_large(env, scan, Unavailable::ReplyTooLarge { bytes });
-                self.open.remove(&correlation);
+                if let Some(scan) = self.open.remove(&correlation) {
+                    end_as_too_large(env, scan, Unavailable::ReplyTooLarge { bytes });
+                }
                 return;
             }
             // The member has a newer layout, and sends it, too. `follow_layout` then repeats the request.
@@ -566,20 +608,19 @@ impl Scans {
         if let Some(reply_limit) = scan.range.reply_limit
             && let Err(cause) = reply_limit.check(scan.bytes as u64)
         {
-            return refuse_as_too_large(env, &scan, cause);
+            return end_as_too_large(env, scan, cause);
         }
 
-        let partitions = env.layout.ring.partitions();
-        let has_reached_end = next.partition.0 >= partitions;
+        let has_reached_end = next.partition.0 >= scan.end_partition(&env.layout.ring);
         if has_reached_end {
-            let page = EventualReply::Page { records: mem::take(&mut scan.records), next: None };
-            return answer(env, &scan, Ok(page));
+            return end_page(env, scan, None);
         }
         if scan.is_full() {
-            return end_page(env, scan);
+            let next = scan.last_examined.take();
+            return end_page(env, scan, next);
         }
 
-        scan.advance_range(next, partitions);
+        scan.advance_range(next, env.layout.ring.partitions());
         // The next round begins with a timer, so that a long scan does not hold up other work.
         scan.next_round_at = Some(env.now.mono);
         self.open.insert(correlation, scan);
@@ -602,8 +643,7 @@ impl Scans {
             if has_time_left {
                 self.begin_round(env, replica, scan);
             } else {
-                let cause = scan.timeout_error(env.layout);
-                end_early(env, scan, cause.into());
+                end_as_timed_out(env, scan);
             }
         }
     }
@@ -680,23 +720,42 @@ fn answer(env: &mut Env<'_>, scan: &Scan, result: Outcome) {
     Answer::Eventual(result).send_after(env.out, scan.origin, None, scan.depends_on);
 }
 
-/// Tells the client to ask again with a higher reply limit.
-fn refuse_as_too_large(env: &mut Env<'_>, scan: &Scan, cause: Unavailable) {
+/// Answers a scan that has found more than its reply limit allows.
+///
+/// It is usually refused, and its shell repeats it with a higher limit in the time that is left. If that is too little,
+/// the client gets a short page instead, and its next request has a whole timeout again.
+fn end_as_too_large(env: &mut Env<'_>, mut scan: Scan, cause: Unavailable) {
+    if env.now.mono > scan.half_time {
+        scan.shorten_to_reply_limit();
+        if let Some(next) = scan.continuation(&env.layout.ring) {
+            return end_page(env, scan, Some(next));
+        }
+    }
     Answer::Eventual(Err(cause.into())).send(env.out, scan.origin);
 }
 
-/// Answers with the records found so far. The next page continues after the last key that was examined.
-fn end_page(env: &mut Env<'_>, mut scan: Scan) {
-    let records = mem::take(&mut scan.records);
-    let reply = EventualReply::Page { records, next: scan.last_examined.take() };
-    answer(env, &scan, Ok(reply));
+/// Answers a scan whose time is over: with a short page, or with an error if it has made no progress.
+fn end_as_timed_out(env: &mut Env<'_>, scan: Scan) {
+    match scan.continuation(&env.layout.ring) {
+        Some(next) => end_page(env, scan, Some(next)),
+        None => answer(env, &scan, Err(scan.timeout_error(env.layout).into())),
+    }
 }
 
-/// Answers a scan that cannot continue: with a short page, or with an error if it has made no progress.
-fn end_early(env: &mut Env<'_>, scan: Scan, error: RequestError) {
-    if scan.last_examined.is_none() {
-        answer(env, &scan, Err(error));
-    } else {
-        end_page(env, scan);
+/// Answers a scan that cannot continue: with a short page, or with an error if it has examined no key.
+fn end_early(env: &mut Env<'_>, mut scan: Scan, error: RequestError) {
+    match scan.last_examined.take() {
+        Some(next) => end_page(env, scan, Some(next)),
+        None => answer(env, &scan, Err(error)),
     }
+}
+
+/// Answers with the records found so far. The next page continues after the key `next`; `None` ends the scan.
+fn end_page(env: &mut Env<'_>, mut scan: Scan, next: Option<Bytes>) {
+    let records = mem::take(&mut scan.records);
+    answer(env, &scan, Ok(EventualReply::Page { records, next }));
+}
+
+fn value_bytes(record: &Record) -> usize {
+    record.values.iter().map(|value| value.value.len()).sum()
 }

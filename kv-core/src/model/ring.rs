@@ -23,8 +23,9 @@ pub mod sharding;
 pub(crate) mod shares;
 
 use alloc::collections::BTreeMap;
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
+use core::ops::{Range, RangeInclusive};
 
 use serde::{Deserialize, Serialize};
 
@@ -33,7 +34,7 @@ use crate::primitives::hash;
 pub use placement::{Placement, WEIGHT_MAX, spread};
 
 /// The range for the number of partitions of a cluster, which must be a power of two.
-pub const PARTITIONS: core::ops::RangeInclusive<u16> = 8..=4096;
+pub const PARTITIONS: RangeInclusive<u16> = 8..=4096;
 
 /// The member that claims each partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,6 +97,25 @@ impl Ring {
     #[must_use]
     pub fn partition_of(&self, key: &[u8]) -> PartitionId {
         PartitionId(partition_of(key, self.partitions()))
+    }
+
+    /// The partitions that may hold keys with this prefix: a single one if the prefix has a [`tag`], and otherwise all.
+    pub(crate) fn partitions_with_prefix(&self, prefix: &[u8]) -> Range<u16> {
+        if tag(prefix).is_none() {
+            return 0..self.partitions();
+        }
+        let partition = self.partition_of(prefix).0;
+        partition..partition + 1
+    }
+
+    /// Makes up a key with this prefix that belongs to a partition, by appending a number. That takes about as many
+    /// tries as there are partitions. `None` if the partition cannot hold such a key.
+    pub(crate) fn some_key_in(&self, partition: PartitionId, prefix: &[u8]) -> Option<Vec<u8>> {
+        if !self.partitions_with_prefix(prefix).contains(&partition.0) {
+            return None;
+        }
+        let mut keys = (0..u32::MAX).map(|number| [prefix, number.to_string().as_bytes()].concat());
+        keys.find(|key| self.partition_of(key) == partition)
     }
 
     /// The member that claims a partition.

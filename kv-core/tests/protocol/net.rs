@@ -326,6 +326,16 @@ impl Net {
     }
 
     pub(crate) fn request(&mut self, index: usize, request: Request) -> RequestId {
+        self.request_within(index, request, ReplyLimit::ANY)
+    }
+
+    /// Sends a request whose reply must fit into a limit.
+    pub(crate) fn request_within(
+        &mut self,
+        index: usize,
+        request: Request,
+        reply_limit: ReplyLimit,
+    ) -> RequestId {
         self.requests += 1;
         let id = RequestId(self.requests);
         self.handle(
@@ -334,7 +344,7 @@ impl Net {
                 id,
                 caller: kv_core::Caller::Node,
                 request: Box::new(request),
-                reply_limit: ReplyLimit::ANY,
+                reply_limit,
             },
         );
         self.deliver();

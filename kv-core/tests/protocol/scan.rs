@@ -11,17 +11,18 @@ use kv_core::model::message::eventual::EventualMessage;
 use kv_core::model::message::eventual::scan::Scanning;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, ScanRequest};
-use kv_core::model::request::{Coverage, Reply, Request};
+use kv_core::model::request::{Coverage, Reply, ReplyLimit, Request};
+use kv_core::model::time::Micros;
 
 use super::calls::{delete, is_store, put, put_with, write_keys};
 use super::damaged_tables::{filled, tables};
 use super::net::{Net, id, name};
 
-/// Reads all pages, and returns the keys with their values, sorted.
+/// Reads all pages from the request's position on, and returns the keys with their values, sorted.
 fn scan_all(net: &mut Net, index: usize, request: &ScanRequest) -> Vec<(String, Vec<String>)> {
     let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
     let mut found = Vec::new();
-    let mut after = None;
+    let mut after = request.after.clone();
     loop {
         let page =
             Request::Eventual(EventualRequest::Scan(ScanRequest { after, ..request.clone() }));
@@ -146,16 +147,109 @@ fn a_scan_that_finds_nothing_at_first_asks_for_all_the_rest() {
 #[test]
 fn a_complete_scan_blames_only_a_member_that_has_never_answered() {
     let missing = Unavailable::ReplicaMissing { member: name(1).as_str().into() };
-    for (held_from, error) in [(0, missing), (1, Unavailable::ScanTimeout)] {
+    // A complete scan first asks for what members do not own, and then for what they own.
+    for (answers_first, error) in [(false, missing), (true, Unavailable::ScanTimeout)] {
         let mut net = Net::cluster(3);
         net.hold(move |envelope| match &envelope.message {
             Message::Eventual(EventualMessage::Scanning(Scanning::Scan { range, .. })) => {
-                envelope.to == id(1) && range.start.partition.0 >= held_from
+                envelope.to == id(1) && !(answers_first && range.unowned)
             }
             _ => false,
         });
         let scan = ScanRequest { coverage: Coverage::Complete, ..all_of(100) };
         assert_eq!(net.ask(0, Request::Eventual(EventualRequest::Scan(scan))), Err(error.into()));
+    }
+}
+
+/// A key that the first round of a scan does not find.
+const LATE_KEY: &str = "z";
+
+fn of_late_key() -> ScanRequest {
+    ScanRequest { prefix: LATE_KEY.into(), ..all_of(10) }
+}
+
+/// A cluster that holds only [`LATE_KEY`]. The requests of later rounds are held.
+fn stalls_after_an_empty_round() -> Net {
+    let mut net = Net::cluster(4);
+    let partition = net.layout(0).unwrap().ring.partition_of(LATE_KEY.as_bytes());
+    assert!(partition.0 >= 4, "the key is in {partition:?}");
+    net.write(0, put(LATE_KEY, "v"));
+
+    net.hold(|envelope| match &envelope.message {
+        Message::Eventual(EventualMessage::Scanning(Scanning::Scan { range, .. })) => {
+            range.start.partition.0 > 0
+        }
+        _ => false,
+    });
+    net
+}
+
+/// Requires an empty page, from which a scan goes on to the only key.
+fn assert_made_progress(net: &mut Net, answer: Result<Reply, RequestError>) {
+    let Ok(Reply::Eventual(EventualReply::Page { records, next: Some(next) })) = answer else {
+        panic!("no page that can be continued: {answer:?}")
+    };
+    assert_eq!(records, []);
+    assert!(net.layout(0).unwrap().ring.partition_of(&next).0 > 0);
+    assert!(next.starts_with(LATE_KEY.as_bytes()), "{next:?} lacks the prefix");
+
+    net.release();
+    let rest = ScanRequest { after: Some(next), ..of_late_key() };
+    assert_eq!(keys(scan_all(net, 0, &rest)), [LATE_KEY]);
+}
+
+#[test]
+fn a_scan_that_times_out_keeps_the_progress_of_empty_rounds() {
+    let mut net = stalls_after_an_empty_round();
+    let answer = net.ask(0, Request::Eventual(EventualRequest::Scan(of_late_key())));
+    assert_made_progress(&mut net, answer);
+}
+
+#[test]
+fn a_scan_is_refused_as_too_large_only_while_there_is_time_to_repeat_it() {
+    let answer_after = |millis| {
+        let mut net = stalls_after_an_empty_round();
+        // A node that owns the key would find at once that its own part is too large.
+        let layout = net.layout(0).unwrap();
+        let owners = layout.owners(layout.ring.partition_of(LATE_KEY.as_bytes()));
+        let asked = net.running().find(|index| !owners.contains(&id(*index))).unwrap();
+
+        let scan = ScanRequest { timeout: Some(Micros::from_millis(500)), ..of_late_key() };
+        let scan = Request::Eventual(EventualRequest::Scan(scan));
+        let request = net.request_within(asked, scan, ReplyLimit(2));
+        net.run(millis);
+        net.release();
+        let answer = net.await_answer(asked, request);
+        (net, answer)
+    };
+
+    let (_, early) = answer_after(100);
+    assert!(matches!(early, Err(RequestError::Unavailable(Unavailable::ReplyTooLarge { .. }))));
+
+    let (mut net, late) = answer_after(400);
+    assert_made_progress(&mut net, late);
+}
+
+#[test]
+fn a_scan_of_a_tag_asks_only_for_its_partition() {
+    let mut net = Net::cluster(3);
+    let ring = net.layout(0).unwrap().ring;
+    for prefix in ["{a}", "{b}", "{c}/"] {
+        let names = [prefix.to_owned(), format!("{prefix}1"), format!("{prefix}2")];
+        for name in &names {
+            net.write(0, put(name, "v"));
+        }
+
+        let partition = ring.partition_of(prefix.as_bytes());
+        net.hold(move |envelope| match &envelope.message {
+            Message::Eventual(EventualMessage::Scanning(Scanning::Scan { range, .. })) => {
+                range.start.partition != partition || range.end != partition.0 + 1
+            }
+            _ => false,
+        });
+        let scan = ScanRequest { prefix: prefix.into(), ..all_of(2) };
+        assert_eq!(keys(scan_all(&mut net, 0, &scan)), names);
+        assert!(net.held.is_empty(), "no other partition was asked for");
     }
 }
 

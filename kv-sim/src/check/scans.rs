@@ -22,6 +22,7 @@ use crate::check::Evidence;
 use crate::check::consistency::{Guarantee, Violation};
 use crate::clients::history::{Exchange, History};
 use crate::clients::mixed::scans::{PageKeys, page};
+use crate::clients::mixed::unique_keys::PREFIX;
 use crate::testbed::action::Action;
 
 /// A put of one key or a batch of several, with the delete that may have followed.
@@ -127,6 +128,11 @@ pub(super) fn check(run: &Evidence<'_>, keyspace: Keyspace) -> Option<Violation>
         }
 
         if let Some(next) = next {
+            if keyspace == Keyspace::Eventual && !next.key.starts_with(PREFIX.as_bytes()) {
+                let why =
+                    format!("a page ends with {:?}, after which the API refuses to scan", next.key);
+                return run.violation(Guarantee::AnswersInTime, why);
+            }
             scan.next = next;
             continue;
         }

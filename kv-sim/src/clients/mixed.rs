@@ -10,7 +10,7 @@ pub(crate) mod scans;
 pub(crate) mod shared_session;
 pub(crate) mod strong_watch;
 pub(crate) mod transactions;
-mod unique_keys;
+pub(crate) mod unique_keys;
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;

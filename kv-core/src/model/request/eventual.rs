@@ -156,7 +156,7 @@ pub enum EventualReply {
     Page {
         /// The live keys that were found.
         records: Vec<Record>,
-        /// The last of these keys, with which the next page can be requested. `None` if there are no more.
+        /// The key after which the next page begins. It need not exist. `None` if there are no more pages.
         next: Option<Bytes>,
     },
 }

@@ -23,7 +23,7 @@ use crate::testbed::action::ClientOperation;
 
 /// The beginning of all keys, as in `{mixed17}0`. The text in braces is a tag. The keys of a batch share their tag, so
 /// that they are in the same partition.
-pub(super) const PREFIX: &str = "{mixed";
+pub(crate) const PREFIX: &str = "{mixed";
 
 const VALUE: Bytes = Bytes::from_static(b"v");
 
