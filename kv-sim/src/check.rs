@@ -43,6 +43,9 @@ pub(crate) type Check = fn(&Evidence<'_>) -> Option<Violation>;
 pub(crate) const OF_NODES: &[Check] =
     &[end_state::bounded, longest_step::check, end_state::renewals_are_needed];
 
+/// The checks that hold at any time, but read whole shards, and so run less often.
+pub(crate) const OF_STORED_VALUES: &[Check] = &[end_state::large_values_are_named];
+
 /// The checks of the replicas of `strong`, after the final reads.
 pub(crate) const OF_SHARDS: &[Check] =
     &[end_state::equal_shards, end_state::repaired, end_state::large_values_are_named];

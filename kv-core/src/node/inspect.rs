@@ -190,10 +190,14 @@ impl<'a> Inspector<'a> {
     }
 
     /// The first shard whose large values disagree with its records, if there is any. Shards that cannot be read are
-    /// skipped. This reads all records and values, so it is for checkers only.
+    /// skipped, and so are those that hold only a part of a snapshot. This reads all records and values, so it is for
+    /// checkers only.
     #[must_use]
     pub fn value_mismatch(self, disk: &dyn Disk) -> Option<(ShardId, strong::ValueMismatch)> {
         self.node.keyspaces.strong.shards().find_map(|shard| {
+            if self.raft_group(shard.group()).is_some_and(Group::is_installing) {
+                return None;
+            }
             let mismatch = strong::check_large_values(shard, &self.node.store, disk).ok()??;
             Some((shard, mismatch))
         })

@@ -99,6 +99,9 @@ const LOOK_INTERVAL: Micros = Micros::from_millis(250);
 /// to miss none.
 const HISTORY_INTERVAL: Micros = Micros::from_millis(50);
 
+/// How often the stored values are checked, also while faults last.
+const VALUE_CHECK_INTERVAL: Micros = Micros::from_millis(1_000);
+
 /// Attacks a cluster with the faults that follow from this seed, and checks it.
 ///
 /// # Errors
@@ -186,6 +189,7 @@ struct Trial {
 
     /// Whether every wait takes its full time, even if its condition holds earlier.
     waits_in_full: bool,
+    next_value_check: Mono,
 }
 
 impl Trial {
@@ -202,6 +206,7 @@ impl Trial {
             requirements: requirements.clone(),
             findings: Findings::default(),
             waits_in_full,
+            next_value_check: Mono(0),
         })
     }
 
@@ -221,8 +226,14 @@ impl Trial {
     /// Copies new operations to the history, and checks the state of the nodes.
     fn observe(&mut self) {
         self.history.follow(&self.world);
-        if self.requirements.recovers {
-            self.check(check::OF_NODES);
+        if !self.requirements.recovers {
+            return;
+        }
+
+        self.check(check::OF_NODES);
+        if self.next_value_check <= self.world.now() {
+            self.next_value_check = self.world.now() + VALUE_CHECK_INTERVAL;
+            self.check(check::OF_STORED_VALUES);
         }
     }
 
