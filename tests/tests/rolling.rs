@@ -216,7 +216,9 @@ impl Balancer {
             let url =
                 |turn: usize| format!("{}/v1/{keyspace}/keys", urls[(number + turn) % urls.len()]);
             let key = format!("load{}", number % 500);
-            let value = number.to_string();
+            // Each key changes between small values and large ones, which `strong` stores apart.
+            let value_bytes = if number.is_multiple_of(3) { 1_000 } else { 10 };
+            let value = format!("{number:0value_bytes$}");
             let start = Instant::now();
             let written =
                 client.call("PUT", &format!("{}/{key}", url(0)), &[], Some(value.as_bytes()));

@@ -11,6 +11,9 @@ use kv_tests::{Cluster, NodeProcess, kv_path, wait_for_text};
 use super::{Section, fill, has_keys};
 use crate::rolling::{Balancer, under_load};
 
+const OLD_LARGE_VALUE: &str = "/v1/strong/keys/large-before";
+const NEW_LARGE_VALUE: &str = "/v1/strong/keys/large-after";
+
 #[test]
 #[ignore = "slow"]
 fn an_upgrade_and_its_rollback_fail_no_request() {
@@ -21,6 +24,8 @@ fn an_upgrade_and_its_rollback_fail_no_request() {
     let mut roll_back = Section::of("Roll back");
     let mut cluster = Cluster::start_each(3, |_, node| node.use_program(old));
     fill(&cluster);
+    let large_value = "v".repeat(1_000);
+    cluster.nodes[0].store(OLD_LARGE_VALUE, large_value.as_bytes());
     under_load(&mut cluster, |cluster, balancer| {
         assert!(upgrade.run(&cluster.nodes[0]).contains("RELEASE"));
         restart(&mut cluster.nodes[..2], kv_path(), balancer);
@@ -41,6 +46,14 @@ fn an_upgrade_and_its_rollback_fail_no_request() {
         wait_for_text(&newest, || node.get("/metrics").text());
     }
     has_keys(&cluster.nodes[2]);
+
+    // Large values are now stored apart from their keys. The one from before is not migrated, and stays readable.
+    cluster.nodes[0].store(NEW_LARGE_VALUE, large_value.as_bytes());
+    for node in &cluster.nodes {
+        assert_eq!(node.fetch(OLD_LARGE_VALUE).text(), large_value);
+        assert_eq!(node.fetch(NEW_LARGE_VALUE).text(), large_value);
+    }
+
     [upgrade, roll_back].iter_mut().for_each(|section| section.end(&mut cluster.nodes, &[]));
     if differs {
         cluster.nodes[2].stop();
