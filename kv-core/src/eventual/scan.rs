@@ -35,7 +35,7 @@ use crate::model::message::CorrelationId;
 use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scanning};
 use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::eventual::{EventualReply, Record, ScanRequest};
-use crate::model::request::{Coverage, ReplyLimit};
+use crate::model::request::{Coverage, KEY_BYTES, ReplyLimit};
 use crate::model::ring::Ring;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
@@ -57,6 +57,10 @@ const FIRST_ROUND_PARTITIONS: u16 = 4;
 
 /// Each further round covers this many times as many partitions.
 const PARTITIONS_GROWTH: u16 = 4;
+
+/// A scan is repeated only if it has used at most its timeout divided by this. The repetition may be slower, and
+/// must get further.
+const REPEATABLE_TIME_DIVISOR: u64 = 4;
 
 /// The pause before a round is repeated that needs a replica whose copy is damaged. It may be repaired by then.
 const PAUSE_FOR_REPAIR: Micros = Micros::from_millis(100);
@@ -81,8 +85,8 @@ struct Scan {
     read_quorum: u64,
     write_quorum: u64,
     deadline: Mono,
-    /// When half of the time is over. After that, the rounds so far could not be repeated before the deadline.
-    half_time: Mono,
+    /// Until when there is safely enough time left to repeat the scan from its start.
+    repeatable_until: Mono,
     /// What the current round asks for.
     range: ScanRange,
     /// The members that were reachable when the round began, except those that cannot read their part.
@@ -329,6 +333,11 @@ impl Scan {
         if last_passed <= first {
             return None;
         }
+
+        // No key has so long a prefix, and the search would hash it again for each try.
+        if self.request.prefix.len() > *KEY_BYTES.end() {
+            return None;
+        }
         ring.some_key_in(PartitionId(last_passed), &self.request.prefix).map(Bytes::from)
     }
 
@@ -363,9 +372,12 @@ impl Scans {
         env: &mut Env<'_>,
         replica: &mut Replica,
         id: RequestId,
-        request: ScanRequest,
+        mut request: ScanRequest,
         reply_limit: ReplyLimit,
     ) {
+        // The empty key stands for the beginning, although its hash belongs to some later partition.
+        request.after = request.after.filter(|key| !key.is_empty());
+
         let read_quorum = match self.check_scan(env, &request) {
             Ok(read_quorum) => read_quorum,
             Err(error) => return env.out.reply(id, LogPosition::START, Err(error)),
@@ -400,7 +412,7 @@ impl Scans {
             read_quorum,
             write_quorum: env.settings.get(Setting::WriteQuorum),
             deadline: env.now.mono + timeout,
-            half_time: env.now.mono + Micros(timeout.0 / 2),
+            repeatable_until: env.now.mono + Micros(timeout.0 / REPEATABLE_TIME_DIVISOR),
             request,
             range,
             available: BTreeSet::new(),
@@ -643,7 +655,8 @@ impl Scans {
             if has_time_left {
                 self.begin_round(env, replica, scan);
             } else {
-                end_as_timed_out(env, scan);
+                let cause = scan.timeout_error(env.layout);
+                end_early(env, scan, cause.into());
             }
         }
     }
@@ -725,21 +738,13 @@ fn answer(env: &mut Env<'_>, scan: &Scan, result: Outcome) {
 /// It is usually refused, and its shell repeats it with a higher limit in the time that is left. If that is too little,
 /// the client gets a short page instead, and its next request has a whole timeout again.
 fn end_as_too_large(env: &mut Env<'_>, mut scan: Scan, cause: Unavailable) {
-    if env.now.mono > scan.half_time {
+    if env.now.mono > scan.repeatable_until {
         scan.shorten_to_reply_limit();
         if let Some(next) = scan.continuation(&env.layout.ring) {
             return end_page(env, scan, Some(next));
         }
     }
     Answer::Eventual(Err(cause.into())).send(env.out, scan.origin);
-}
-
-/// Answers a scan whose time is over: with a short page, or with an error if it has made no progress.
-fn end_as_timed_out(env: &mut Env<'_>, scan: Scan) {
-    match scan.continuation(&env.layout.ring) {
-        Some(next) => end_page(env, scan, Some(next)),
-        None => answer(env, &scan, Err(scan.timeout_error(env.layout).into())),
-    }
 }
 
 /// Answers a scan that cannot continue: with a short page, or with an error if it has examined no key.

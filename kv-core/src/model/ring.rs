@@ -114,6 +114,7 @@ impl Ring {
         if !self.partitions_with_prefix(prefix).contains(&partition.0) {
             return None;
         }
+
         let mut keys = (0..u32::MAX).map(|number| [prefix, number.to_string().as_bytes()].concat());
         keys.find(|key| self.partition_of(key) == partition)
     }

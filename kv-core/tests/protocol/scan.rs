@@ -147,12 +147,11 @@ fn a_scan_that_finds_nothing_at_first_asks_for_all_the_rest() {
 #[test]
 fn a_complete_scan_blames_only_a_member_that_has_never_answered() {
     let missing = Unavailable::ReplicaMissing { member: name(1).as_str().into() };
-    // A complete scan first asks for what members do not own, and then for what they own.
-    for (answers_first, error) in [(false, missing), (true, Unavailable::ScanTimeout)] {
+    for (held_from, error) in [(0, missing), (1, Unavailable::ScanTimeout)] {
         let mut net = Net::cluster(3);
         net.hold(move |envelope| match &envelope.message {
             Message::Eventual(EventualMessage::Scanning(Scanning::Scan { range, .. })) => {
-                envelope.to == id(1) && !(answers_first && range.unowned)
+                envelope.to == id(1) && range.start.partition.0 >= held_from
             }
             _ => false,
         });
@@ -165,15 +164,19 @@ fn a_complete_scan_blames_only_a_member_that_has_never_answered() {
 const LATE_KEY: &str = "z";
 
 fn of_late_key() -> ScanRequest {
-    ScanRequest { prefix: LATE_KEY.into(), ..all_of(10) }
+    ScanRequest { prefix: LATE_KEY.into(), timeout: Some(Micros::from_millis(500)), ..all_of(10) }
 }
 
-/// A cluster that holds only [`LATE_KEY`]. The requests of later rounds are held.
-fn stalls_after_an_empty_round() -> Net {
-    let mut net = Net::cluster(4);
-    let partition = net.layout(0).unwrap().ring.partition_of(LATE_KEY.as_bytes());
-    assert!(partition.0 >= 4, "the key is in {partition:?}");
+/// Scans for [`LATE_KEY`] with a reply limit that it exceeds. The round that finds it takes this long.
+fn exceed_reply_limit_after(net: &mut Net, millis: u64) -> Result<Reply, RequestError> {
     net.write(0, put(LATE_KEY, "v"));
+    let layout = net.layout(0).unwrap();
+    let partition = layout.ring.partition_of(LATE_KEY.as_bytes());
+    assert!(partition.0 >= 4, "the first round covers {partition:?}");
+
+    // An owner of the key would find at once that its own part is too large.
+    let owners = layout.owners(partition);
+    let asked = net.running().find(|index| !owners.contains(&id(*index))).unwrap();
 
     net.hold(|envelope| match &envelope.message {
         Message::Eventual(EventualMessage::Scanning(Scanning::Scan { range, .. })) => {
@@ -181,11 +184,23 @@ fn stalls_after_an_empty_round() -> Net {
         }
         _ => false,
     });
-    net
+    let scan = Request::Eventual(EventualRequest::Scan(of_late_key()));
+    let request = net.request_within(asked, scan, ReplyLimit(2));
+    net.run(millis);
+    net.release();
+    net.await_answer(asked, request)
 }
 
-/// Requires an empty page, from which a scan goes on to the only key.
-fn assert_made_progress(net: &mut Net, answer: Result<Reply, RequestError>) {
+#[test]
+fn a_scan_that_is_too_large_is_refused_while_there_is_time_to_repeat_it() {
+    let answer = exceed_reply_limit_after(&mut Net::cluster(4), 50);
+    assert!(matches!(answer, Err(RequestError::Unavailable(Unavailable::ReplyTooLarge { .. }))));
+}
+
+#[test]
+fn a_scan_without_time_to_be_repeated_keeps_the_progress_of_its_empty_rounds() {
+    let mut net = Net::cluster(4);
+    let answer = exceed_reply_limit_after(&mut net, 240);
     let Ok(Reply::Eventual(EventualReply::Page { records, next: Some(next) })) = answer else {
         panic!("no page that can be continued: {answer:?}")
     };
@@ -193,41 +208,16 @@ fn assert_made_progress(net: &mut Net, answer: Result<Reply, RequestError>) {
     assert!(net.layout(0).unwrap().ring.partition_of(&next).0 > 0);
     assert!(next.starts_with(LATE_KEY.as_bytes()), "{next:?} lacks the prefix");
 
-    net.release();
     let rest = ScanRequest { after: Some(next), ..of_late_key() };
-    assert_eq!(keys(scan_all(net, 0, &rest)), [LATE_KEY]);
+    assert_eq!(keys(scan_all(&mut net, 0, &rest)), [LATE_KEY]);
 }
 
 #[test]
-fn a_scan_that_times_out_keeps_the_progress_of_empty_rounds() {
-    let mut net = stalls_after_an_empty_round();
-    let answer = net.ask(0, Request::Eventual(EventualRequest::Scan(of_late_key())));
-    assert_made_progress(&mut net, answer);
-}
-
-#[test]
-fn a_scan_is_refused_as_too_large_only_while_there_is_time_to_repeat_it() {
-    let answer_after = |millis| {
-        let mut net = stalls_after_an_empty_round();
-        // A node that owns the key would find at once that its own part is too large.
-        let layout = net.layout(0).unwrap();
-        let owners = layout.owners(layout.ring.partition_of(LATE_KEY.as_bytes()));
-        let asked = net.running().find(|index| !owners.contains(&id(*index))).unwrap();
-
-        let scan = ScanRequest { timeout: Some(Micros::from_millis(500)), ..of_late_key() };
-        let scan = Request::Eventual(EventualRequest::Scan(scan));
-        let request = net.request_within(asked, scan, ReplyLimit(2));
-        net.run(millis);
-        net.release();
-        let answer = net.await_answer(asked, request);
-        (net, answer)
-    };
-
-    let (_, early) = answer_after(100);
-    assert!(matches!(early, Err(RequestError::Unavailable(Unavailable::ReplyTooLarge { .. }))));
-
-    let (mut net, late) = answer_after(400);
-    assert_made_progress(&mut net, late);
+fn a_scan_after_the_empty_key_begins_at_the_first_partition() {
+    let mut net = Net::cluster(3);
+    write_keys(&mut net, 0, 40, "v");
+    let scan = ScanRequest { after: Some(Bytes::new()), ..all_of(100) };
+    assert_eq!(scan_all(&mut net, 0, &scan).len(), 40);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Lets the proxy list the key-value pairs on all its servers, page by page, for `GET /fetch`.
 //!
 //! A listing consists of numbered *parts*. A cluster is a single part, which any member can list. Without a cluster,
-//! each server is a part of its own. A `Position` names a part, and the last key that was listed from it.
+//! each server is a part of its own. A `Position` names a part, and the key after which to continue there.
 //!
 //! Without a cluster, each key has its own order of the servers, and belongs on the first. After a server was added,
 //! a later one may still have an old copy. The listing shows only the copy that comes first in the key's order. If
@@ -29,7 +29,7 @@ const PAGE_PAIRS_MAX: u32 = 1_000;
 #[derive(Deserialize)]
 struct Records {
     records: Vec<Record>,
-    /// The last key of the page, if more follow.
+    /// The key after which the next page begins, if there is one.
     next: Option<String>,
 }
 

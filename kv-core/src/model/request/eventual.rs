@@ -100,7 +100,7 @@ pub struct QuorumOptions {
 pub struct ScanRequest {
     /// Only keys with this prefix are listed.
     pub prefix: Bytes,
-    /// The `next` of the previous page. `None` asks for the first page.
+    /// The `next` of the previous page. `None` or an empty key asks for the first page.
     pub after: Option<Bytes>,
     /// The maximum number of records. A page may have fewer.
     pub limit: u32,

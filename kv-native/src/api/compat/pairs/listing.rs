@@ -20,7 +20,7 @@ use crate::api::http::Failure;
 pub(crate) struct Position {
     /// The number of the part, for stores that are listed in several parts.
     pub(crate) part: usize,
-    /// The last key of the previous page of this part.
+    /// The key with which the previous page of this part has ended.
     pub(crate) after: Option<Bytes>,
 }
 

@@ -37,7 +37,7 @@ pub(crate) struct Sibling {
     pub(crate) value_base64: Base64,
 }
 
-/// A page of a scan, ordered by partition and then by key.
+/// A page of a scan, ordered by partition and then by key. It may be empty although more pages follow.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct EventualPage {
     /// The `cursor` of the next page; null on the last page.

@@ -1,7 +1,7 @@
 //! `/v1/eventual/keys`: keys of the `eventual` keyspace with their values, page by page.
 //!
-//! Records are ordered by partition, then by key. The last key of a page determines its partition, so a client
-//! needs only this key to continue. Pages are read one after the other, so together they are not a snapshot.
+//! Records are ordered by partition, then by key. A key determines its partition, so a client needs only a
+//! key to continue. Pages are read one after the other, so together they are not a snapshot.
 
 use axum::Json;
 use kv_core::model::error::Code;
