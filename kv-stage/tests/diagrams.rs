@@ -213,6 +213,17 @@ fn the_vectors_of_siblings_are_concurrent_until_they_are_merged() {
 }
 
 #[test]
+fn a_further_actor_of_a_running_server_is_not_called_old() {
+    let mut tape = one_key(3);
+    // While n3 is down, it cannot check the folder of the restarted n1. So n1 writes as a provisional actor.
+    tape.give("crash n3; crash n1; restart n1; put n1 cart eggs", 4_000);
+
+    let writers = diagram!(tape, Versions, 0).writers;
+    assert!(writers.iter().any(|writer| writer == "n1.1"), "{writers:?}");
+    assert!(!writers.iter().any(|writer| writer.starts_with("old")), "{writers:?}");
+}
+
+#[test]
 fn a_key_moves_from_the_memtable_into_a_table_whose_filter_has_its_bits() {
     let mut tape = one_key(3);
     assert!(diagram!(tape, Storage, 0).memory.unwrap().has_key);

@@ -144,6 +144,18 @@ fn a_crashed_server_falls_behind_and_catches_up() {
     }
 }
 
+#[test]
+fn a_claimed_key_is_counted_until_it_expires() {
+    let mut tape = tab(Keyspace::Strong, 1);
+    let before = stats(&tape.look())[0].keys;
+
+    let claimed = tape.give("strong_put n1 lock mine if=absent ttl=5s", 3_000);
+    assert_eq!(stats(&claimed)[0].keys, before + 1);
+
+    let expired = tape.wait(7_000);
+    assert_eq!(stats(&expired)[0].keys, before);
+}
+
 /// The keys with a value in the store of a running node.
 fn stored_keys(tape: &Tape, keyspace: Keyspace, node: u16) -> u64 {
     let world = tape.world();
@@ -328,6 +340,25 @@ fn the_crash_of_a_leader_leaves_a_gap_and_a_new_term() {
     assert!(tape.overview().recent.term > term);
     assert_has(&effect(&tape, "Elections"), "leads, after a gap of … s");
     assert_has(&tape.overview().acts[0].label, "crashed");
+}
+
+#[test]
+fn the_follower_that_is_cut_off_is_in_the_shown_shard() {
+    let text = "title Shards\ncluster nodes=5 shards=4 replicas=3\nshow strong k1\nlab\n";
+    let mut tape = Tape::new(text, 0).unwrap();
+
+    // The shown shard lacks the last replica of k1, which the other experiments would choose.
+    let replicas_of = |key: &str| tape.world().replicas(Keyspace::Strong, key.as_bytes());
+    let outsider = replicas_of("k1").pop().unwrap();
+    let mut keys = (2..100).map(|number| format!("k{number}"));
+    let key = keys.find(|key| !replicas_of(key.as_str()).contains(&outsider)).unwrap();
+    let replicas = replicas_of(key.as_str());
+
+    tape.give(&format!("show strong {key}; experiment cut_follower"), 1_000);
+
+    let is_cut_off = |node: u16| (0..5).all(|to| to == node || tape.world().is_cut(node, to));
+    let victim = (0..5).find(|node| is_cut_off(*node)).unwrap();
+    assert!(replicas.contains(&victim), "{victim} is not among {replicas:?}");
 }
 
 #[test]

@@ -59,8 +59,11 @@ impl Experiment {
     pub(crate) fn commands(self, cluster: &Cluster) -> Result<Vec<String>, ActionRefused> {
         let leader = cluster.leader();
 
-        // The victims are running owners of k1, which background traffic writes most often. The leader is spared.
-        let mut victims = cluster.owners_of(b"k1");
+        // Background traffic writes k1 most often. But a follower must be in the shown shard, which may not hold k1.
+        let key: &[u8] = if self == Self::CutFollower { cluster.key() } else { b"k1" };
+
+        // The victims are running owners of that key. The leader is spared.
+        let mut victims = cluster.owners_of(key);
         victims.retain(|node| cluster.is_awake(*node) && Some(*node) != leader);
         let victims: Vec<String> = victims.into_iter().map(name).collect();
 

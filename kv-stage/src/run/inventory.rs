@@ -405,7 +405,7 @@ fn is_lasting_write(record: &OperationRecord) -> bool {
 
 /// Whether an operation stores a value that vanishes without another write.
 fn is_expiring_put(record: &OperationRecord) -> bool {
-    matches!(record.operation.verb(), Verb::PutFor(..))
+    matches!(record.operation.verb(), Verb::PutFor(..) | Verb::Claim(..))
 }
 
 /// When a write was confirmed. `None` for any other operation.

@@ -3,14 +3,15 @@
 //! The table has a row for each running owner's copy of the key, and for the context of each client that has an answer.
 //! It has a column for each writer. A cell is the counter of that writer's latest write which the copy or client has
 //! seen. The core identifies a writer by an *actor*, usually a data folder, so this file also finds readable names for
-//! actors, such as "n1" or "old n1".
+//! actors, such as "n1", "n1.1" or "old n1".
 
 use kv_core::model::Keyspace;
 use kv_core::model::causality::{Actor, CausalDot};
-use kv_core::model::id::Incarnation;
+use kv_core::model::id::{Incarnation, NodeId};
 use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
+use kv_core::model::ring::layout::Member;
 use kv_core::model::settings::Setting;
 use kv_core::model::version::Dot;
 use serde::Serialize;
@@ -180,12 +181,38 @@ fn eventual_write(cluster: &Cluster, dot: Dot) -> SeenWrite {
 
 /// The name of the node that writes, or once wrote, as this actor in `eventual`.
 pub(super) fn writer_name(cluster: &Cluster, actor: Incarnation) -> String {
-    if let Some(layout) = cluster.world.layout()
-        && let Some(member) = layout.members.values().find(|member| member.incarnation == actor)
-    {
+    let Some(layout) = cluster.world.layout() else { return former_writer(cluster, actor) };
+    if let Some(member) = layout.members.values().find(|member| member.incarnation == actor) {
         return member.name.clone();
     }
+
+    // Each actor has its own counters, so a further actor of a member gets a number, as in "n1.1".
+    for (id, member) in &layout.members {
+        let actors = further_actors(cluster, *id, member);
+        if let Some(position) = actors.iter().position(|further| *further == actor) {
+            return format!("{}.{}", member.name, position + 1);
+        }
+    }
     former_writer(cluster, actor)
+}
+
+/// The actors other than its incarnation as which a member's present data folder has written, oldest first.
+///
+/// A node writes as a provisional actor after a start, and as a new actor after it has lost or given away a partition.
+/// The layout lists neither, so they are found in the answers to writes.
+fn further_actors(cluster: &Cluster, id: NodeId, member: &Member) -> Vec<Incarnation> {
+    let mut actors = Vec::new();
+    for record in cluster.world.operations() {
+        let Some((_, Ok(Reply::Eventual(reply)))) = &record.outcome else { continue };
+        let EventualReply::Written { dot, receipt, .. } = reply else { continue };
+
+        // A write from before the member's admission came from an earlier folder of the same node.
+        let is_from_folder = receipt.coordinator == id && receipt.epoch >= member.since;
+        if is_from_folder && dot.actor != member.incarnation && !actors.contains(&dot.actor) {
+            actors.push(dot.actor);
+        }
+    }
+    actors
 }
 
 /// The name for a writer whose data folder is gone, such as "old n1". The layout no longer lists it, so its node
