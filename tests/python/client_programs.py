@@ -299,6 +299,19 @@ def a_watch_can_be_closed_while_it_waits():
     assert list(watch) == []
 
 
+def a_watch_reports_an_event_that_is_not_json():
+    with silent_node() as (address, wait_for_request), ThreadPoolExecutor() as threads:
+        opening = threads.submit(Client(address).strong().watch)
+        with wait_for_request() as connection:
+            connection.sendall(b"HTTP/1.1 200 OK\r\nkv-api: 1\r\ncontent-type: text/event-stream\r\n\r\n")
+            connection.sendall(b"id: 1\n\nid: 2\ndata: nonsense\n\n")
+
+            with opening.result() as watch:
+                with raises(kv_client.Error, "cannot be read"):
+                    next(watch)
+                assert watch.position == "1", "the unreadable event must not be skipped"
+
+
 def a_client_can_be_closed_at_any_step():
     for step in itertools.count(step=3):
         other = Client(ADDRESS)

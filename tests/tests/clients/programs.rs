@@ -32,6 +32,7 @@ cases! {
     a_signal_handler_can_use_the_client_at_any_step,
     an_alarm_ends_a_wait_with_its_own_exception,
     a_watch_can_be_closed_while_it_waits,
+    a_watch_reports_an_event_that_is_not_json,
     a_client_can_be_closed_at_any_step,
     threads_and_asyncio_can_share_a_client,
     a_lock_stays_held_while_it_is_referenced,

@@ -11,7 +11,6 @@ A signal handler, such as that of Ctrl-C, can interrupt a read with an exception
 assignments below ensures that the next read still loses no event.
 """
 
-import json
 import threading
 import time
 from collections.abc import Iterator
@@ -26,7 +25,7 @@ from ._errors import Compacted, Error, Unavailable, lost, reported
 from ._nodes import Nodes, retrying
 from ._process import PerProcess
 from ._record import Record, of_json
-from ._wire import NoResponse, read_line
+from ._wire import NoResponse, parse_json, read_line
 
 # A stream that lasted this many seconds has worked, even if nothing changed meanwhile.
 STABLE = 1.0
@@ -194,8 +193,9 @@ class Watch(Iterator[Event]):
             try:
                 records = _records(message)
             except Error:
-                # The node has ended the stream, and may have said where to continue.
-                self._position = message.get("id", self._position)
+                # A node that ends the stream may say where to continue. An unreadable change must not be skipped.
+                if message.get("event") == "end":
+                    self._position = message.get("id", self._position)
                 raise
 
             if not records:
@@ -293,12 +293,12 @@ def _message(unread: HTTPResponse) -> dict[str, str]:
 def _records(message: dict[str, str]) -> list[Record]:
     """The changed keys in a server-sent event. Raises the node's error if the event ends the stream."""
     if message.get("event") == "end":
-        raise reported(json.loads(message["data"]), is_write=False)
+        raise reported(parse_json(message["data"]), is_write=False)
     # Only events without a name carry changes.
     if "event" in message or "data" not in message:
         return []
 
     # The data is either a list of changes with one revision for all, or a single record.
-    data = json.loads(message["data"])
+    data = parse_json(message["data"])
     changes = data.get("changes", [data])
     return [of_json({"revision": data.get("revision"), **change}) for change in changes]

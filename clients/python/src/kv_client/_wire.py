@@ -93,10 +93,7 @@ class Response:
     body: bytes
 
     def json(self) -> Any:
-        try:
-            return json.loads(self.body)
-        except (json.JSONDecodeError, UnicodeDecodeError) as error:
-            raise Error(f"the response cannot be read: {error}; check that the address is that of a node") from None
+        return parse_json(self.body)
 
 
 @dataclass(frozen=True)
@@ -164,6 +161,14 @@ def read_line(response: HTTPResponse) -> bytes:
     if not line.endswith(b"\n"):
         raise NoResponse("the stream has ended")
     return line[:-1]
+
+
+def parse_json(text: str | bytes) -> Any:
+    """The data in a response or an event. Raises `Error` if it is not JSON."""
+    try:
+        return json.loads(text)
+    except (json.JSONDecodeError, UnicodeDecodeError) as error:
+        raise Error(f"the response cannot be read: {error}; check that the address is that of a node") from None
 
 
 class _TimedSocket:
