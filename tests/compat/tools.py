@@ -4,7 +4,6 @@ As in xtask/src/setup/cache.rs, an entry is built under a temporary name and ren
 packages of the system are never changed.
 """
 
-import contextlib
 import hashlib
 import os
 import shutil
@@ -32,9 +31,12 @@ def entry(name, make):
         partial.mkdir(parents=True)
         try:
             make(partial)
-            # If two runs build the same entry at once, the first rename wins.
-            with contextlib.suppress(OSError):
+            try:
                 partial.rename(cache / name)
+            except OSError:
+                # If two runs build the same entry at once, the first rename wins.
+                if not (cache / name).is_dir():
+                    raise
         finally:
             shutil.rmtree(partial, ignore_errors=True)
     return cache / name

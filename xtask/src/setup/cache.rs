@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::{env, fs, process};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 
 /// Returns the path of an entry, and lets `make` build it if it does not exist yet.
 ///
@@ -31,12 +31,20 @@ fn ensure_in(cache: &Path, name: &str, make: impl FnOnce(&Path) -> Result<()>) -
         )
     })?;
 
-    let result = make(&partial);
-    // If two clones build the same entry at once, the first rename wins. Both results are equal.
-    if result.is_err() || fs::rename(&partial, &entry).is_err() {
+    if let Err(error) = make(&partial) {
         fs::remove_dir_all(&partial)?;
+        return Err(error);
     }
-    result?;
+
+    if let Err(error) = fs::rename(&partial, &entry) {
+        fs::remove_dir_all(&partial)?;
+        // If two clones build the same entry at once, the first rename wins. Both results are equal.
+        let has_lost_race = entry.is_dir();
+        if !has_lost_race {
+            let path = entry.display();
+            bail!("cannot create {path}: {error}; remove what is in its way, and try again");
+        }
+    }
     Ok(entry)
 }
 
@@ -54,8 +62,6 @@ fn folder() -> Result<PathBuf> {
 
 #[cfg(test)]
 mod tests {
-    use anyhow::bail;
-
     use super::*;
 
     #[test]
@@ -73,5 +79,17 @@ mod tests {
         let error = ensure_in(cache.path(), "tool-1.0", |_| bail!("no network")).unwrap_err();
         assert_eq!(error.to_string(), "no network");
         assert_eq!(fs::read_dir(cache.path()).unwrap().count(), 0);
+    }
+
+    #[test]
+    #[cfg(unix)]
+    fn a_failed_rename_is_an_error_if_the_entry_is_still_missing() {
+        let cache = tempfile::tempdir().unwrap();
+        // On Unix, a folder cannot replace a file.
+        fs::write(cache.path().join("tool-1.0"), "").unwrap();
+
+        let error = ensure_in(cache.path(), "tool-1.0", |_| Ok(())).unwrap_err();
+        assert!(error.to_string().starts_with("cannot create"), "{error}");
+        assert_eq!(fs::read_dir(cache.path()).unwrap().count(), 1, "only the file is left");
     }
 }
