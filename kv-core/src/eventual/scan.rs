@@ -735,8 +735,8 @@ fn answer(env: &mut Env<'_>, scan: &Scan, result: Outcome) {
 
 /// Answers a scan that has found more than its reply limit allows.
 ///
-/// It is usually refused, and its shell repeats it with a higher limit in the time that is left. If that is too little,
-/// the client gets a short page instead, and its next request has a whole timeout again.
+/// The node usually refuses the scan, and the shell repeats it with a higher limit. If too little time is left for
+/// that, the client gets a short page instead, and its next request has a whole timeout again.
 fn end_as_too_large(env: &mut Env<'_>, mut scan: Scan, cause: Unavailable) {
     if env.now.mono > scan.repeatable_until {
         scan.shorten_to_reply_limit();
