@@ -136,6 +136,14 @@ impl Transport {
             return Ok(hello.clone());
         }
 
+        // A seed that is starting answers late, and may have dialled this node meanwhile. A second connection could
+        // replace that link, and lose the requests on it.
+        let is_seed = expected.is_none() && matches!(trust, Trust::Address);
+        if is_seed && let Some(hello) = status.linked.values().find(|peer| peer.address == address)
+        {
+            return Ok(hello.clone());
+        }
+
         // A proof of the secret replaces the weaker reason for trust that the caller gave.
         let trust = key.map_or(trust, Trust::Secret);
         let (sink, stream) = socket.split();
