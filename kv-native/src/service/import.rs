@@ -12,7 +12,9 @@ use futures_util::{StreamExt, stream};
 use kv_core::model::causality::CausalContext;
 use kv_core::model::error::RequestError;
 use kv_core::model::request::causal::Access;
-use kv_core::model::request::eventual::{Basis, EventualRequest, QuorumOptions};
+use kv_core::model::request::eventual::{
+    BATCH_KEYS_MAX, Basis, EventualRequest, KeyWrite, QuorumOptions,
+};
 use kv_core::model::request::strong::{Action, Condition, WriteOperation};
 use kv_core::model::time::Micros;
 use kv_core::model::version::Context;
@@ -25,6 +27,9 @@ use crate::server::mutex::lock;
 
 /// How many keys are written at once. Those that wait for the same sync share it.
 const KEYS_AT_ONCE: usize = 256;
+
+/// The most bytes of values in one batch of `eventual`. Larger batches would save little.
+const BATCH_BYTES_MAX: u64 = 64 << 10;
 
 /// A put or a delete.
 #[derive(Clone, Debug)]
@@ -43,23 +48,85 @@ pub(crate) type Failures = BTreeMap<usize, Error>;
 impl Eventual<'_> {
     /// Carries out the writes. Those of one key must be next to each other in the list.
     pub(crate) async fn import(self, writes: &[ImportWrite]) -> Failures {
-        let write_at = |index: usize| {
-            let ImportWrite { key, value, ttl, is_sibling } = writes[index].clone();
-            // A write replaces the values that its basis has seen: none for an empty context, and all for `ReadFirst`.
-            let basis =
-                if is_sibling { Basis::Context(Context::default()) } else { Basis::ReadFirst };
-            let options = QuorumOptions { ttl, ..QuorumOptions::default() };
-            let request = match value {
-                Some(value) => EventualRequest::Put { key, value, basis, options },
-                None => EventualRequest::Delete { key, basis, options },
+        stream::iter(self.batches_of(writes))
+            .map(|indexes| self.import_batch(writes, indexes))
+            .buffer_unordered(KEYS_AT_ONCE)
+            .flat_map(stream::iter)
+            .collect()
+            .await
+    }
+
+    /// Divides the indexes of the writes into lists that each concern one partition, and fit into a batch.
+    ///
+    /// A batch names each key only once. So the writes of a key that has several make a list of their own.
+    fn batches_of(self, writes: &[ImportWrite]) -> Vec<Vec<usize>> {
+        let status = self.service.status();
+        let bytes_max = self.service.value_bytes_max().min(BATCH_BYTES_MAX);
+
+        let mut batches = Vec::new();
+        let mut open_by_partition = BTreeMap::<_, OpenBatch>::new();
+        let all: Vec<usize> = (0..writes.len()).collect();
+        for of_key in all.chunk_by(|one, next| writes[*one].key == writes[*next].key) {
+            let &[index] = of_key else {
+                batches.push(of_key.to_vec());
+                continue;
             };
+
+            let ImportWrite { key, value, .. } = &writes[index];
+            let bytes = value.as_ref().map_or(0, Bytes::len) as u64;
+            let partition = status.layout.as_ref().map(|layout| layout.ring.partition_of(key));
+            let open = open_by_partition.entry(partition).or_default();
+            let is_full = open.indexes.len() == BATCH_KEYS_MAX || bytes_max < open.bytes + bytes;
+            if is_full && !open.indexes.is_empty() {
+                batches.push(std::mem::take(open).indexes);
+            }
+            open.indexes.push(index);
+            open.bytes += bytes;
+        }
+
+        batches.extend(open_by_partition.into_values().map(|open| open.indexes));
+        batches
+    }
+
+    /// Carries out the writes at these indexes, which are all in one partition: as one batch, or else key by key.
+    async fn import_batch(self, writes: &[ImportWrite], indexes: Vec<usize>) -> Failures {
+        let write_together = |indexes: &[usize]| {
+            let batch = indexes.iter().map(|index| writes[*index].for_eventual()).collect();
+            let request =
+                EventualRequest::Batch { writes: batch, options: QuorumOptions::default() };
             async move {
                 // A bulk request is tried again if it has changed nothing. The list's length chooses how it is retried.
                 self.bulk().request(request, writes.len()).await?;
                 Ok(())
             }
         };
-        key_by_key(writes, (0..writes.len()).collect(), write_at).await
+
+        let has_several_keys =
+            indexes.iter().any(|index| writes[*index].key != writes[indexes[0]].key);
+        if has_several_keys
+            && let Some(failures) =
+                outcome_of_batch(writes, &indexes, write_together(&indexes).await)
+        {
+            return failures;
+        }
+        key_by_key(writes, indexes, |index| write_together(&[index])).await
+    }
+}
+
+/// A batch of `eventual` that may take more writes.
+#[derive(Default)]
+struct OpenBatch {
+    indexes: Vec<usize>,
+    /// The size of its values.
+    bytes: u64,
+}
+
+impl ImportWrite {
+    fn for_eventual(&self) -> KeyWrite {
+        let Self { key, value, ttl, is_sibling } = self.clone();
+        // A write replaces the values that its basis has seen: none for an empty context, and all for `ReadFirst`.
+        let basis = if is_sibling { Basis::Context(Context::default()) } else { Basis::ReadFirst };
+        KeyWrite { key, value, basis, ttl }
     }
 }
 
@@ -114,25 +181,35 @@ impl Strong<'_> {
         };
 
         let batch = indexes.iter().copied().map(operation).collect();
-        match self.write(batch, NO_SESSION, DEFAULT_TIMEOUT).await {
-            Ok(_) => Failures::new(),
-            // No single write is at fault, so every key fails for the same reason.
-            Err(Error::Request(
-                error @ (RequestError::Unknown(_)
-                | RequestError::Unavailable(_)
-                | RequestError::Busy),
-            )) => {
-                let by_key = indexes.chunk_by(|one, next| writes[*one].key == writes[*next].key);
-                by_key.map(|key_indexes| (key_indexes[0], error.clone().into())).collect()
-            }
-            // Nothing has changed. The batch is too large, or one write is at fault, which must not fail the others.
-            Err(_) => {
-                let write_alone = |index| async move {
-                    self.write(vec![operation(index)], NO_SESSION, DEFAULT_TIMEOUT).await.map(drop)
-                };
-                key_by_key(writes, indexes, write_alone).await
-            }
+        let written = self.write(batch, NO_SESSION, DEFAULT_TIMEOUT).await.map(drop);
+        if let Some(failures) = outcome_of_batch(writes, &indexes, written) {
+            return failures;
         }
+
+        let write_alone = |index| async move {
+            self.write(vec![operation(index)], NO_SESSION, DEFAULT_TIMEOUT).await.map(drop)
+        };
+        key_by_key(writes, indexes, write_alone).await
+    }
+}
+
+/// The failures of a batch with the writes at these indexes. `None` if the writes should be tried key by key instead.
+fn outcome_of_batch(
+    writes: &[ImportWrite],
+    indexes: &[usize],
+    written: Result<(), Error>,
+) -> Option<Failures> {
+    match written {
+        Ok(()) => Some(Failures::new()),
+        // No single write is at fault, so every key fails for the same reason.
+        Err(Error::Request(
+            error @ (RequestError::Unknown(_) | RequestError::Unavailable(_) | RequestError::Busy),
+        )) => {
+            let by_key = indexes.chunk_by(|one, next| writes[*one].key == writes[*next].key);
+            Some(by_key.map(|key_indexes| (key_indexes[0], error.clone().into())).collect())
+        }
+        // Nothing has changed. The batch is too large, or one write is at fault, which must not fail the others.
+        Err(_) => None,
     }
 }
 
