@@ -49,7 +49,8 @@ fn the_moves_of_a_friend_seldom_solve_a_variant() {
         let moves = |student: u32| {
             Game::for_student(&source, &student.to_string(), Core::AsWritten).unwrap().solution()
         };
-        let pairs = test_or_soak(if source.contains("\nattacks ") { 6 } else { 20 }, 100);
+        // With three servers, a third of all guesses are right. Far fewer than 100 pairs can exceed a half by chance.
+        let pairs = if source.contains("\nattacks ") { test_or_soak(6, 100) } else { 100 };
         let is_solved = |student: &u32| {
             let build = kv_stage::build();
             let source = source.clone();
