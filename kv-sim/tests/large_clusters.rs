@@ -59,6 +59,11 @@ fn an_idle_cluster_uses_few_links_and_its_groups_sleep() {
     let mut world = idle_cluster(1);
     let before = leaders(&world);
     assert!((40..=60).contains(&gossip(&mut world).len()));
+
+    // Answers to one heartbeat leave at different times, so a count that begins among them could include a third one.
+    while world.in_flight().any(|message| message.kind == "sleep") {
+        pass(&mut world, 1);
+    }
     // Each of the 21 followers gets two heartbeats and answers them. Awake, they would get forty.
     let raft = messages(&mut world, "heartbeat_reply").len();
     assert!((19..=42).contains(&raft), "{raft}");
