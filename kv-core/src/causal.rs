@@ -93,6 +93,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::io::outbox::Outbox;
+use crate::model::causality::Seen;
 use crate::model::id::{
     BootCount, FileId, Generation, Incarnation, LogPosition, NodeId, PrefetchId, RequestId,
 };
@@ -111,7 +112,7 @@ use crate::requests::{Forward, Origin, UnappliedWrite, Whose, Withdraw, rules};
 use crate::storage::disk::Disk;
 use crate::storage::pinned_snapshots::Pins;
 use crate::storage::{Store, Waits};
-use partition_transfer::{Page, PageId};
+use partition_transfer::{Page, PageId, PageRequest};
 use replica::Replica;
 use reshard_proposals::Proposer;
 use wait_or_forward::{NewOperation, Router};
@@ -261,15 +262,23 @@ impl Causal {
             CausalMessage::Copy { correlation, generation, start, seen }
                 if is_current(generation) =>
             {
-                replica.on_copy(env, PageId { peer: from, correlation }, &start, &seen, waits);
+                let request = PageRequest { start, seen: *seen, keys_outside: None };
+                replica.on_copy(env, PageId { peer: from, correlation }, &request, waits);
             }
-            // The answer to this node's own `Copy`.
+            CausalMessage::CopyWithKeys { correlation, generation, start, seen, served }
+                if is_current(generation) =>
+            {
+                let request = PageRequest { start, seen: *seen, keys_outside: Some(served) };
+                replica.on_copy(env, PageId { peer: from, correlation }, &request, waits);
+            }
+            // The answers to this node's own requests for pages.
             CausalMessage::Page { correlation, updates, next, seen } => {
-                let id = PageId { peer: from, correlation };
-                let has_copy_ended = replica.on_page(env, id, Page { updates, next }, &seen, waits);
-                if has_copy_ended {
-                    router.resume(env, replica);
-                }
+                let page = Page { updates, omitted: Vec::new(), next };
+                self.on_page(env, PageId { peer: from, correlation }, page, &seen, waits);
+            }
+            CausalMessage::PageWithKeys { correlation, updates, omitted, next, seen } => {
+                let page = Page { updates, omitted, next };
+                self.on_page(env, PageId { peer: from, correlation }, page, &seen, waits);
             }
             // The sender names the writes that every replica has.
             CausalMessage::Stable(generation, writes) if is_current(generation) => {
@@ -289,8 +298,24 @@ impl Causal {
             CausalMessage::Updates(_)
             | CausalMessage::Have(..)
             | CausalMessage::Copy { .. }
+            | CausalMessage::CopyWithKeys { .. }
             | CausalMessage::Stable(..)
             | CausalMessage::AskLatest { .. } => {}
+        }
+    }
+
+    /// Stores a page of a copy. Requests that wait for the copy continue after its last page.
+    fn on_page(
+        &mut self,
+        env: &mut Env<'_>,
+        id: PageId,
+        page: Page,
+        seen: &Seen,
+        waits: &mut Waits,
+    ) {
+        let has_copy_ended = self.replica.on_page(env, id, page, seen, waits);
+        if has_copy_ended {
+            self.router.resume(env, &mut self.replica);
         }
     }
 

@@ -10,29 +10,31 @@
 //! *adopts* a layout when it stores the layout and switches to it.
 //!
 //! A command only says where data belongs. The members then move the data, and announce their progress with further
-//! commands, the [`reports`]. For example, a move of partitions has two *stages*, `Copy` and `Switch`, and each member
-//! reports when it has done its part of one. A shard of `strong` has *settled* once its assigned members vote in it. A
-//! leaving member is *drained* once all its data has moved, and it no longer votes.
+//! commands, the [`reports`]. For example, a member reports the partitions that it has sent to their new owners. A
+//! shard of `strong` has *settled* once its assigned members vote in it. A leaving member is *drained* once all its
+//! data has moved, and it no longer votes.
 //!
 //! Any message may be lost, so one timer repeats all proposals and reports until the layout shows their effect.
 //!
 //! # Example
 //!
-//! n4 joins n1, n2 and n3, whose layout has epoch 7. These commands move the partitions of `eventual`; those for the
-//! shards of the other keyspaces are left out.
+//! n4 joins n1, n2 and n3, whose layout has epoch 7. These commands move one partition of `eventual` from n3 to n4.
+//! Those for other partitions and keyspaces are left out.
 //!
 //! ```text
-//! committed command                      epoch   stage    members that are done
-//! AddMember n4                           8       Copy
-//! MoveDone since 8, from n1, n2 and n4   8       Copy     n1 n2 n4
-//! MoveDone since 8, from n3              9       Switch
-//! MoveDone since 8, from n3 again        9       Switch
-//! MoveDone since 9, from all four        10      none
+//! committed command                       epoch   phase      senders
+//! AddMember n4                            8       Learning   n3 n1 n2 n4
+//! PartitionsSent since 8, from n4         8       Learning   n3 n1 n2
+//! PartitionsSent since 8, from n3         8       Learning   n1 n2
+//! PartitionsSent since 8, from n1, n2     8       Learning
+//! BeginPhase Joint                        9       Joint      n3
+//! PartitionsSent since 8, from n3 again   9       Joint      n3
+//! PartitionsSent since 9, from n3         10      at rest
 //! ```
 //!
-//! The new ring applies from epoch 8, but the layout keeps the old one until epoch 10. Only the last report of a stage
-//! raises the epoch. Members repeat their reports, so each names its stage: the second one from n3 must not count
-//! for `Switch`. If n3 were down, the cluster would stay in `Copy`, and go on serving.
+//! n4 is a sender too, in case it has brought keys along. Only a change of the quorums raises the epoch. Members repeat
+//! their reports, so each names its phase: the second one from n3 must not count for `Joint`. If n3 were down, this
+//! partition would stay in `Learning`, and its old owners would go on serving.
 //!
 //! # Invariants
 //!
@@ -42,7 +44,8 @@
 //!   forced recovery, which begins a new era, can undo changes.
 //! - **A command has no effect if the epoch has risen since it was proposed,** unless it is a join or a report.
 //!   [`Cluster::apply`] skips it.
-//! - **A stage ends only when all members have done their part.** `change::finish_stage` asserts that in debug builds.
+//! - **A new owner counts only once the senders that it needs have reported.** `partition_moves::may_begin` refuses it
+//!   before.
 //! - **The last member never leaves.** [`change::has_effect`] refuses that, and `Layout::check_invariants` checks it.
 //!
 //! # Parts
@@ -58,6 +61,7 @@ mod founding;
 pub mod health;
 mod joining;
 mod namesakes;
+mod partition_moves;
 mod pending;
 pub mod preview;
 pub mod recovery;
@@ -432,6 +436,8 @@ impl Cluster {
         let is_report = matches!(
             command,
             ClusterCommand::MoveDone { .. }
+                | ClusterCommand::PartitionsSent { .. }
+                | ClusterCommand::BeginPhase { .. }
                 | ClusterCommand::ShardSettled { .. }
                 | ClusterCommand::MemberDrained { .. }
                 | ClusterCommand::Sharding(ShardingChange::Report(..))
@@ -587,6 +593,7 @@ impl Cluster {
     fn set_layout(&mut self, layout: Layout) {
         self.is_member = layout.is_member(self.me.node, self.me.incarnation);
         self.layout = Some(layout);
+        self.reports.request_review_of_move();
     }
 }
 
@@ -613,7 +620,8 @@ impl Cluster {
             let _ = self.propose(command, out);
         }
 
-        self.report_finished_stage(now.mono, out);
+        self.report_on_move(now.mono, out);
+        self.reports.request_review_of_move();
         self.report_settled_shards(out);
         self.remove_drained_members(out);
     }

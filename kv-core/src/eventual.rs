@@ -75,7 +75,8 @@ use alloc::vec::Vec;
 use self::coordinator::Coordinator;
 use self::gathered_stores::Gathered;
 use self::objects::decode;
-use self::partition_handoff::{ArrivingClocks, HandOff};
+use self::partition_handoff::HandOff;
+use self::partition_handoff::receiving::ArrivingClocks;
 use self::repair::Repairs;
 use self::replica::Replica;
 use self::replica::merkle::Tree;
@@ -91,6 +92,7 @@ use crate::model::message::eventual::EventualMessage;
 use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{EventualReply, EventualRequest};
 use crate::model::ring::layout::Layout;
+use crate::model::ring::moves::PhaseId;
 use crate::model::settings::Settings;
 use crate::model::time::{AgreedTime, HybridClock, Mono, Now, Stamp, Wall};
 use crate::model::timers::earliest;
@@ -155,8 +157,8 @@ pub struct Eventual {
     coordinator: Coordinator,
     scans: Scans,
     repairs: Repairs,
-    /// This node's part of the current move, if there is a move.
-    handoff: Option<HandOff>,
+    /// The partitions that this node sends to their new owners.
+    handoff: HandOff,
     /// The partition clocks that other members are handing over to this node. Such a clock records the writes that a
     /// node has seen in a whole partition, even those whose objects are gone.
     arriving_clocks: ArrivingClocks,
@@ -183,7 +185,7 @@ impl Eventual {
             coordinator: Coordinator::default(),
             scans: Scans::default(),
             repairs: Repairs::default(),
-            handoff: None,
+            handoff: HandOff::default(),
             arriving_clocks: ArrivingClocks::default(),
             gathered: Gathered::default(),
         }
@@ -236,6 +238,7 @@ impl Eventual {
         self.coordinator.with(env, &mut self.replica).on_link_up(peer);
         self.scans.ask_again(env, peer);
         self.repairs.on_link_up(env, &mut self.replica, peer);
+        self.handoff.on_link_up(env.now.mono, peer);
     }
 
     /// Ends all operations, because this node is no longer a member.
@@ -244,7 +247,7 @@ impl Eventual {
         self.scans.leave(out);
         self.replica.leave(out);
         self.repairs = Repairs::default();
-        self.handoff = None;
+        self.handoff = HandOff::default();
     }
 
     /// Continues open operations under a new layout, and begins this node's part of a move.
@@ -254,15 +257,14 @@ impl Eventual {
         scans.follow_layout(env, replica);
         replica.follow_layout(env.layout);
         repairs.follow_layout(env, replica, &mut coordinator.hints);
-        *handoff = HandOff::follow_layout(env, replica, handoff.take());
+        handoff.follow_layout(env, replica);
     }
 
     /// When [`Self::on_timer`] is due.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
         let requests = earliest(self.coordinator.next_deadline(), self.scans.next_deadline());
-        let handoff = self.handoff.as_ref().and_then(HandOff::next_deadline);
-        let background = earliest(self.repairs.next_deadline(), handoff);
+        let background = earliest(self.repairs.next_deadline(), self.handoff.next_deadline());
         earliest(earliest(requests, self.replica.feed.next_deadline()), background)
     }
 
@@ -272,12 +274,10 @@ impl Eventual {
         coordinator.with(env, replica).on_timer();
         scans.on_timer(env, replica);
         replica.feed.answer_due_requests(env);
-        if let Some(handoff) = handoff {
-            handoff.on_timer(env, replica);
-        }
+        handoff.on_timer(env, replica);
 
-        let is_handing_off = handoff.as_ref().is_some_and(|handoff| !handoff.is_done());
-        repairs.on_timer(env, replica, coordinator, is_handing_off);
+        let being_sent: Vec<PartitionId> = handoff.being_sent().collect();
+        repairs.on_timer(env, replica, coordinator, &being_sent);
     }
 
     /// Reads again each partition that has objects in a damaged file. A partition that cannot be read is recovered.
@@ -289,11 +289,20 @@ impl Eventual {
 /// Reports on the state of the keyspace.
 impl Eventual {
     /// The epoch in which the current stage of a move began, once this node has done its part of that stage.
-    ///
-    /// A move has two stages: members copy their objects to the new owners, and then reads switch to those owners.
     #[must_use]
     pub fn stage_done(&self) -> Option<Epoch> {
-        self.handoff.as_ref()?.stage_done()
+        self.handoff.stage_done()
+    }
+
+    /// Takes the moving partitions that this node has sent to all their receivers since the last call.
+    pub fn take_sent_partitions(&mut self) -> Vec<PhaseId> {
+        self.handoff.take_sent()
+    }
+
+    /// Whether this node is in the middle of sending a partition.
+    #[must_use]
+    pub fn is_sending(&self) -> bool {
+        self.handoff.being_sent().next().is_some()
     }
 
     /// The number of client requests that wait for an answer.

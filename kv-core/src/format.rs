@@ -53,12 +53,15 @@ use serde::{Deserialize, Serialize, Serializer};
 use crate::model::causality::Version;
 use crate::model::error::{Invalid, RequestError};
 use crate::model::message::Message;
+use crate::model::message::causal::CausalMessage;
+use crate::model::message::cluster::{ClusterCommand, ClusterMessage};
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::eventual::anti_entropy::AntiEntropy;
 use crate::model::message::raft::{Manifest, Payload, RaftBody, RaftMessage};
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::release::ClusterVersion;
 use crate::model::ring::layout::Layout;
+use crate::model::ring::moves::Stage;
 use crate::model::settings::SettingsDocument;
 use crate::model::version::{Clock, Object};
 use crate::primitives::codec::{self, DecodeError};
@@ -189,6 +192,17 @@ pub fn version_of(message: &Message) -> ClusterVersion {
         Message::Eventual(EventualMessage::AntiEntropy(
             AntiEntropy::Census { .. } | AntiEntropy::Holdings { .. },
         )) => ClusterVersion::CENSUS,
+        Message::Eventual(EventualMessage::Compare { .. } | EventualMessage::Compared { .. })
+        | Message::Cluster(ClusterMessage::Propose {
+            command: ClusterCommand::PartitionsSent { .. } | ClusterCommand::BeginPhase { .. },
+            ..
+        }) => ClusterVersion::PARTITION_MOVES,
+        Message::Cluster(ClusterMessage::Adopt(layout)) if moves_by_partition(layout) => {
+            ClusterVersion::PARTITION_MOVES
+        }
+        Message::Causal(
+            CausalMessage::CopyWithKeys { .. } | CausalMessage::PageWithKeys { .. },
+        ) => ClusterVersion::COPIES_WITH_KEYS,
         Message::Strong(messages) if messages.iter().any(refuses_reused_seq) => {
             ClusterVersion::CHECKED_SESSIONS
         }
@@ -200,6 +214,10 @@ pub fn version_of(message: &Message) -> ClusterVersion {
         }
         _ => ClusterVersion::OLDEST,
     }
+}
+
+fn moves_by_partition(layout: &Layout) -> bool {
+    layout.moving.as_ref().is_some_and(|moving| matches!(moving.stage, Stage::ByPartition(_)))
 }
 
 /// Whether a message contains the error for a write number that a session has used before. Version 4 lacks that error.

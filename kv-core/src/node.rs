@@ -454,6 +454,7 @@ impl Node {
                 let _ = self.cluster.propose(ClusterCommand::Sharding(change), &mut self.out);
             }
 
+            self.advance_move(now);
             concerns_groups |= self.report_stage_done(now);
 
             let must_settle_groups = concerns_groups || self.groups_have_work();
@@ -462,6 +463,17 @@ impl Node {
                 break;
             }
         }
+    }
+
+    /// Reports the partitions that this node has sent. As the leader, also lets partitions begin another phase.
+    fn advance_move(&mut self, now: Now) {
+        let eventual = &mut self.keyspaces.eventual;
+        let sent = eventual.take_sent_partitions();
+        if !sent.is_empty() {
+            self.cluster.on_partitions_sent(now, sent, eventual.is_sending(), &mut self.out);
+        }
+
+        self.cluster.review_move(self.peers.view(), self.store.is_full(), &mut self.out);
     }
 
     /// Reports it if this node has done its part of the current stage of a move of partitions. Returns whether it has.

@@ -6,13 +6,34 @@ use kv_core::model::message::cluster::ClusterCommand;
 use kv_core::model::release::{ClusterVersion, Release};
 use kv_core::model::ring::Placement;
 use kv_core::model::ring::layout::{Layout, Member};
+use kv_core::model::ring::moves::{MovePhase, PhaseId};
 
 /// The layout after a command, and after the moves that it causes.
 fn after(layout: &Layout, command: &ClusterCommand) -> Layout {
     let layout = change::apply(layout, command).expect("it is valid").expect("it is a change");
-    let Some(moving) = &layout.moving else { return layout };
-    let node = layout.staying().find(|node| !moving.done.contains(node)).expect("one is not done");
-    after(&layout, &ClusterCommand::MoveDone { node, since: moving.since })
+    match next_step(&layout) {
+        Some(step) => after(&layout, &step),
+        None => layout,
+    }
+}
+
+/// The command that takes a move further. `None` if nothing moves.
+fn next_step(layout: &Layout) -> Option<ClusterCommand> {
+    let moving = layout.moving.as_ref()?;
+    let phases: Vec<PhaseId> = moving
+        .partitions()
+        .map(|(partition, moving)| PhaseId { partition, since: moving.since })
+        .collect();
+
+    Some(if let Some(sender) = moving.partitions().find_map(|(_, moving)| moving.senders.first()) {
+        ClusterCommand::PartitionsSent { sender: *sender, phases }
+    } else if !phases.is_empty() {
+        ClusterCommand::BeginPhase { next: MovePhase::Joint, ending: phases }
+    } else {
+        let node =
+            layout.staying().find(|node| !moving.done.contains(node)).expect("one is not done");
+        ClusterCommand::MoveDone { node, since: moving.since }
+    })
 }
 
 /// A cluster that has grown member by member. Each letter is the zone of one, and their names are 0, 1 and so on.

@@ -25,6 +25,7 @@ mod frames;
 mod hedging;
 mod invalid_input;
 mod membership;
+mod moves;
 mod net;
 mod options;
 mod quorum;

@@ -335,7 +335,8 @@ fn an_impossible_action_is_refused_with_a_reason_and_changes_nothing() {
 
 #[test]
 fn an_impossible_fault_is_refused_with_a_reason_and_changes_nothing() {
-    let mut world = after_seconds(2, SimConfig { nodes: 3, ..SimConfig::default() });
+    // With few partitions, the layouts of the founding are too small to fill a memtable.
+    let mut world = after_seconds(2, SimConfig { nodes: 3, partitions: 8, ..SimConfig::default() });
     world.act(Action::Crash { node: 2 }).unwrap();
     let under_way = loop {
         world.step();

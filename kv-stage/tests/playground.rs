@@ -127,6 +127,22 @@ fn a_sixth_server_takes_about_a_sixth_of_the_copies() {
 }
 
 #[test]
+fn the_partitions_of_a_new_server_arrive_one_after_the_other() {
+    let mut tape = tab(Keyspace::Eventual, 1);
+    tape.act("add").unwrap();
+    let focus = Focus { view: View::Ring, node: 0, peer: None, partition: None, bucket: None };
+    let mut counts = Vec::new();
+    for _ in 0..100 {
+        tape.wait(50);
+        let Diagram::Ring(ring) = tape.diagram(&focus) else { panic!("no ring") };
+        counts.push(ring.arcs.iter().filter(|arc| arc.owners.contains(&5)).count());
+    }
+
+    counts.dedup();
+    assert!(counts.is_sorted() && counts.len() > 4, "{counts:?}");
+}
+
+#[test]
 fn a_crashed_server_falls_behind_and_catches_up() {
     for keyspace in TABS {
         let mut tape = tab(keyspace, 1);

@@ -23,6 +23,7 @@ mod faults;
 mod five_systems;
 mod fixtures;
 mod founding;
+mod growing;
 mod headers;
 #[cfg(target_os = "linux")]
 mod incidents;

@@ -20,8 +20,9 @@ pub(crate) fn run() -> Result<()> {
         shell::run(workspace::cargo().args(["build", "--workspace", "--bin=kv", "--test=nodes"]))?;
 
         let mut cargo = workspace::cargo();
-        cargo.args(["test", "--workspace", "--test=nodes", "runbook::upgrade"]);
+        cargo.args(["test", "--workspace", "--test=nodes"]);
         cargo.args(["--", "--include-ignored", "--nocapture"]);
+        cargo.args(["runbook::upgrade", "moves_go_on_during_an_upgrade"]);
         cargo.env("KV_BIN", page::kv_path(Profile::Debug)?).env("KV_EARLIER_BIN", &earlier);
         shell::run(&mut cargo)
     })

@@ -18,7 +18,9 @@ pub(crate) fn visit(work: &Work, mut visit: impl FnMut(&Bytes, usize)) {
         Work::Call(call) if let Request::Causal { request, .. } = &*call.request => request,
         Work::Message { message: Message::Causal(message), .. } => match message {
             CausalMessage::Forward { request, .. } => request,
-            CausalMessage::Updates(updates) | CausalMessage::Page { updates, .. } => {
+            CausalMessage::Updates(updates)
+            | CausalMessage::Page { updates, .. }
+            | CausalMessage::PageWithKeys { updates, .. } => {
                 for update in updates {
                     visit(&update.key, update.bytes() as usize);
                 }

@@ -17,21 +17,27 @@
 //! node has seen, and a `Span` is a range of partitions.
 //!
 //! A data folder that has gone back in time may hold a value that the others have since deleted, and whose tombstone
-//! they have removed. So for the partitions that it does not serve yet, a replica asks for all writes. If a source has
+//! they have removed. So for the partitions that it does not serve yet, a replica asks for all keys. If a source has
 //! seen a value but no longer lists its key, and may have removed a tombstone for it, the replica removes the value.
+//!
+//! A replica that lacks whole partitions first copies from one of their holders alone. The other members then leave out
+//! what it has got there. Before cluster version 5, they cannot list a key without its write, so all send everything.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use bytes::Bytes;
+
+use super::state::Claims;
 use super::timers::BUSY_TICK;
 use super::{Env, send};
-use crate::format::causal::State;
 use crate::model::causality::{Seen, Span, partition_of};
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::CorrelationId;
 use crate::model::message::causal::{CausalMessage, Update};
+use crate::model::release::ClusterVersion;
 use crate::model::request::causal::Cursor;
 use crate::model::time::{Micros, Mono};
 
@@ -53,7 +59,18 @@ const FULL_LINK_BYTES_PER_MICRO: u64 = 1;
 /// Some writes in the order of their keys, and where the next page begins.
 pub(super) struct Page {
     pub(super) updates: Vec<Arc<Update>>,
+    /// The keys of further writes in the same range, which the receiver has already.
+    pub(super) omitted: Vec<Bytes>,
     pub(super) next: Cursor,
+}
+
+/// What a replica asks its source for.
+pub(super) struct PageRequest {
+    pub(super) start: Cursor,
+    /// The writes that the page may leave out.
+    pub(super) seen: Seen,
+    /// If set, the page names the keys of the writes that it leaves out, except in these partitions.
+    pub(super) keys_outside: Option<Span>,
 }
 
 /// Identifies a page that is copied from or to a peer.
@@ -79,7 +96,7 @@ struct RunningCopy {
     /// The writes that the source had seen when it sent the first page. `None` until that page has been stored.
     seen_at_first_page: Option<Seen>,
 
-    /// The partitions that this node served when the copy began. Of all others, the source sends every write.
+    /// The partitions that this node served when the copy began. Of all others, the source lists every key.
     served: Span,
 
     /// How often the current page has been asked for, up to [`PAUSE_TICKS_MAX`].
@@ -90,6 +107,32 @@ struct RunningCopy {
 
     /// When to ask for the current page again.
     ask_again_at: Mono,
+}
+
+impl RunningCopy {
+    /// Whether the source has left many requests for the current page unanswered.
+    fn is_silent(&self) -> bool {
+        self.attempts == PAUSE_TICKS_MAX
+    }
+
+    /// The request for the current page.
+    fn request(&self, env: &Env<'_>, claims: &Claims) -> CausalMessage {
+        let Self { correlation, served, .. } = *self;
+        let generation = claims.state().generation;
+        let start = self.start.clone();
+        let mut seen = Box::new(claims.state().seen.clone());
+
+        let needs_keys = served != claims.span();
+        if needs_keys && ClusterVersion::COPIES_WITH_KEYS <= env.layout.version {
+            seen.keep_only(claims.span());
+            return CausalMessage::CopyWithKeys { correlation, generation, start, seen, served };
+        }
+
+        // The source leaves out the writes in `seen`. So name only those of the served partitions, and it sends all
+        // writes of the others.
+        seen.keep_only(served);
+        CausalMessage::Copy { correlation, generation, start, seen }
+    }
 }
 
 impl Copies {
@@ -161,28 +204,43 @@ impl Copies {
         })
     }
 
-    /// Asks each source for its current page, unless it was asked only a short time ago.
-    pub(super) fn ask_for_pages(&mut self, env: &mut Env<'_>, state: &State) {
+    /// Asks each source for its current page, unless it was asked only a short time ago, or must wait for another one.
+    pub(super) fn ask_for_pages(&mut self, env: &mut Env<'_>, claims: &Claims) {
+        let first = self.first_source(env, claims);
         for (source, copy) in &mut self.0 {
-            if copy.ask_again_at <= env.now.mono && env.peers.reachable().contains(source) {
+            // A silent source is still asked, because it is passed over only for as long as it does not answer.
+            let must_wait = first.is_some_and(|first| first != *source) && !copy.is_silent();
+            if copy.ask_again_at <= env.now.mono && env.peers.can_reach(*source) && !must_wait {
                 copy.attempts = PAUSE_TICKS_MAX.min(copy.attempts + 1);
                 let pause_ticks = copy.attempts + copy.extra_ticks;
                 copy.ask_again_at = env.now.mono + Micros(BUSY_TICK.0 * pause_ticks);
 
-                // The source leaves out the writes in `seen`. So name only those of the served partitions, and it sends
-                // all writes of the others.
-                let mut seen = Box::new(state.seen.clone());
-                seen.keep_only(copy.served);
-                let request = CausalMessage::Copy {
-                    correlation: copy.correlation,
-                    generation: state.generation,
-                    start: copy.start.clone(),
-                    seen,
-                };
                 // The request depends on nothing in the log, so it need not wait for a sync.
+                let request = copy.request(env, claims);
                 send(env.out, *source, LogPosition::START, request);
             }
         }
+    }
+
+    /// The source to copy from alone for now: a member that holds partitions which this replica lacks as a whole. The
+    /// one that has got furthest is preferred. `None` if there is none, so that all sources are asked.
+    fn first_source(&self, env: &Env<'_>, claims: &Claims) -> Option<NodeId> {
+        if env.layout.version < ClusterVersion::COPIES_WITH_KEYS {
+            return None;
+        }
+
+        let sharding = &env.layout.causal;
+        let holds_lacking_partitions = |source: NodeId| {
+            let shared = sharding.settled_span(source).intersection(claims.span());
+            shared != Span::default() && claims.state().seen.floor(shared) < sharding.settled
+        };
+        let candidates = self.0.iter().filter(|&(&source, copy)| {
+            let can_answer = env.peers.can_reach(source) && !copy.is_silent();
+            can_answer && holds_lacking_partitions(source) && !env.layout.is_refilling(source)
+        });
+        let progress =
+            |copy: &RunningCopy| (copy.start.partition, copy.start.key.clone(), copy.attempts);
+        candidates.max_by_key(|(_, copy)| progress(copy)).map(|(source, _)| *source)
     }
 
     /// Handles the arrival of a page, whose source has the writes `seen`. Returns what the source had at the first

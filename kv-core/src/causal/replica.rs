@@ -136,9 +136,9 @@ impl Replica {
         // The floor is the first generation of which this replica may lack writes. Any member may hold those.
         let floor = self.claims.state().seen.floor(self.claims.span());
         let may_lack_earlier_writes = generation != Generation::FIRST && floor < generation;
-        if may_lack_earlier_writes {
+        if may_lack_earlier_writes && self.claims.is_replica() {
             for &member in env.layout.members.keys().filter(|member| **member != me) {
-                self.copy_from(env, member);
+                self.begin_copy(member);
             }
         }
         self.continue_copies(env);

@@ -204,6 +204,14 @@ pub(super) fn walk(
     Ok(Cursor::at(end_partition))
 }
 
+/// How much of a write a page contains.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Wanted {
+    Whole,
+    OnlyKey,
+    Nothing,
+}
+
 /// Reads the wanted writes from `start` on and before `end_partition`, until they fill one message or the step has
 /// read enough.
 pub(super) fn read_page(
@@ -211,23 +219,31 @@ pub(super) fn read_page(
     start: &Cursor,
     end_partition: u16,
     on_damage: OnDamage,
-    is_wanted: &dyn Fn(&Update) -> bool,
+    wanted: &dyn Fn(&Update) -> Wanted,
 ) -> Result<Page, ReadFault> {
     let mut updates = Vec::new();
+    let mut omitted = Vec::new();
     let mut bytes = 0;
     let mut examined_bytes = 0;
     let next = walk(reader, start, end_partition, on_damage, &mut |update| {
         examined_bytes += update.bytes();
-        if is_wanted(&update) {
-            bytes += update.bytes();
-            updates.push(Arc::new(update));
+        match wanted(&update) {
+            Wanted::Whole => {
+                bytes += update.bytes();
+                updates.push(Arc::new(update));
+            }
+            Wanted::OnlyKey => {
+                bytes += update.key.len() as u64;
+                omitted.push(update.key);
+            }
+            Wanted::Nothing => {}
         }
         Walk::continue_if(
             bytes < reader.limit(MESSAGE_BYTES) as u64
                 && examined_bytes < reader.examined_bytes_max(),
         )
     })?;
-    Ok(Page { updates, next })
+    Ok(Page { updates, omitted, next })
 }
 
 #[cfg(test)]
@@ -261,8 +277,9 @@ mod tests {
         }
         let reaches_end = |store: &mut Store, disk: &dyn Disk| {
             let reader = Reader { settings, store, disk, waits: Waits::default() };
-            let page =
-                read_page(&reader, &Cursor::default(), PARTITIONS, OnDamage::Fail, &|_| false);
+            let page = read_page(&reader, &Cursor::default(), PARTITIONS, OnDamage::Fail, &|_| {
+                Wanted::Nothing
+            });
             page.map(|page| page.next.partition == PARTITIONS)
         };
 

@@ -2,27 +2,30 @@
 //!
 //! [`has_effect`] checks a command, and [`apply`] carries it out. Every member runs them on each committed command.
 //!
-//! The owners of partitions never change at once. A change starts a *move*, which has two stages: in `Copy`, members
-//! send keys to the new owners, and in `Switch`, reads go over to them. Each member reports when it has done its part,
-//! and the last report ends the stage; [`crate::model::ring::layout`] explains why. A further change during `Copy`
-//! gives the move a new target. During `Switch`, it only alters the list of members, and another move follows.
+//! The owners of partitions never change at once. A change starts a *move*, and a further change gives that move a new
+//! target. Each partition then moves by itself ([`partition_moves`]).
+//!
+//! Before cluster version 5, all partitions go through two stages together, `Copy` and `Switch`. Each member reports
+//! when it has done its part, and the last report ends the stage. A change during `Switch` only alters the list of
+//! members, and another move follows.
 //!
 //! Shards of `strong` move separately. One has *settled* when its leader reports that the assigned members vote in it.
 //! A leaving member is *drained*, and disappears from the layout, once everything has moved.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::{recovery, shard_placement};
+use super::{partition_moves, recovery, shard_placement};
 use crate::model::error::{Conflict, Invalid, JoinConflict, RequestError, Unavailable};
 use crate::model::id::{ClusterId, Epoch, NodeId, ShardId};
 use crate::model::message::cluster::ClusterCommand;
 use crate::model::release::ClusterVersion;
-use crate::model::ring::Ring;
-use crate::model::ring::layout::{FOUNDED_AT, Layout, Member, Move, SHARDS, Shard, Stage};
+use crate::model::ring::layout::{FOUNDED_AT, Layout, Member, SHARDS, Shard};
+use crate::model::ring::moves::{Move, Stage};
 use crate::model::ring::sharding::{Sharding, ShardingChange};
+use crate::model::ring::{Placement, Ring};
 use crate::model::settings::Setting;
 use crate::primitives::invariant;
 
@@ -109,7 +112,7 @@ pub fn has_effect(layout: &Layout, command: &ClusterCommand) -> Result<bool, Req
         ClusterCommand::SetReplicas(replicas) => {
             Setting::Replicas.check(*replicas).map_err(Invalid::Setting)?;
             let differs = layout.replicas != *replicas;
-            if differs && stage(layout) == Some(Stage::Switch) {
+            if differs && layout.is_switching() {
                 return Err(Unavailable::MoveFinishing.into());
             }
             Ok(differs)
@@ -124,8 +127,14 @@ pub fn has_effect(layout: &Layout, command: &ClusterCommand) -> Result<bool, Req
             let is_current = moving.since == *since && layout.members.contains_key(node);
             // A repeated report usually changes nothing. But if the last member that had not reported was removed, all
             // remaining members are done, and only a repeated report is left to end the stage.
-            let is_redundant = moving.done.contains(node) && !have_all_reported(layout, moving);
-            Ok(is_current && !is_redundant)
+            let is_redundant = moving.done.contains(node) && !is_stage_complete(layout);
+            Ok(is_current && !is_redundant && layout.awaits_all_members())
+        }
+        ClusterCommand::PartitionsSent { sender, phases } => {
+            Ok(phases.iter().any(|phase| partition_moves::is_awaited(layout, *sender, *phase)))
+        }
+        ClusterCommand::BeginPhase { next, ending } => {
+            Ok(ending.iter().any(|phase| partition_moves::may_begin(layout, *next, *phase)))
         }
         ClusterCommand::ShardSettled { shard, since } => {
             let shard = layout.shards.get(shard.0 as usize);
@@ -202,11 +211,25 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
         }
         ClusterCommand::Finalize(version) => layout.version = *version,
         ClusterCommand::MoveDone { node, .. } => {
-            let is_stage_complete = note_report(&mut layout, *node);
-            if !is_stage_complete {
+            if let Some(moving) = &mut layout.moving {
+                moving.done.insert(*node);
+            }
+            if !is_stage_complete(&layout) {
                 return Ok(Some(layout)); // The epoch stays.
             }
             finish_stage(&mut layout, new_epoch);
+        }
+        ClusterCommand::PartitionsSent { sender, phases } => {
+            let has_any_arrived = partition_moves::note_sent(&mut layout, *sender, phases);
+            if !has_any_arrived {
+                return Ok(Some(layout)); // The epoch stays.
+            }
+            if is_stage_complete(&layout) {
+                finish_stage(&mut layout, new_epoch);
+            }
+        }
+        ClusterCommand::BeginPhase { next, ending } => {
+            partition_moves::begin_phase(&mut layout, *next, ending, new_epoch);
         }
         ClusterCommand::ShardSettled { shard, .. } => {
             let starts_other_moves = settle_shard(&mut layout, before, *shard);
@@ -288,13 +311,9 @@ fn check_finalization(layout: &Layout, version: ClusterVersion) -> Result<bool, 
     Ok(true)
 }
 
-fn stage(layout: &Layout) -> Option<Stage> {
-    layout.moving.as_ref().map(|moving| moving.stage)
-}
-
 /// Divides the ring among the members that stay and begins to copy, unless a move is switching over.
 fn move_partitions(layout: &mut Layout, new_epoch: Epoch) {
-    if stage(layout) != Some(Stage::Switch) {
+    if !layout.is_switching() {
         move_to_replicas(layout, layout.replicas, new_epoch);
     }
 }
@@ -302,12 +321,10 @@ fn move_partitions(layout: &mut Layout, new_epoch: Epoch) {
 /// Begins a move after which each partition has this many replicas. From now on, `layout.ring` is the target of the
 /// move, and `layout.moving` has the ring that the data comes from.
 fn move_to_replicas(layout: &mut Layout, replicas: u64, new_epoch: Epoch) {
-    invariant!(
-        stage(layout) != Some(Stage::Switch),
-        "a move keeps its target once reads switch over"
-    );
+    invariant!(!layout.is_switching(), "a move keeps its target once reads switch over");
+    let before = layout.clone();
 
-    // A move that is still copying keeps its source, and begins again with the new target.
+    // A move that is under way keeps its source, and begins again with the new target.
     let mut moving = layout.moving.take().unwrap_or_else(|| Move {
         ring: layout.ring.clone(),
         replicas: layout.replicas,
@@ -319,40 +336,57 @@ fn move_to_replicas(layout: &mut Layout, replicas: u64, new_epoch: Epoch) {
     moving.since = new_epoch;
     moving.done.clear();
 
+    // A move that began before the upgrade was finalized also ends by the earlier rules.
+    let began_earlier = before.moving.as_ref().is_some_and(|moving| moving.stage == Stage::Copy);
+    let is_by_partition = ClusterVersion::PARTITION_MOVES <= layout.version && !began_earlier;
+    if is_by_partition && is_given_up(layout, &moving) {
+        layout.ring = moving.ring.clone();
+    }
+
     layout.replicas = replicas;
     layout.ring = ring_for_members(layout, Some(&moving.ring));
     layout.ring_epoch = new_epoch;
+    if is_by_partition {
+        moving.stage = Stage::ByPartition(partition_moves::begin(&before, layout, new_epoch));
+    }
     layout.moving = Some(moving);
+
+    let has_nothing_to_move = is_by_partition && is_stage_complete(layout);
+    if has_nothing_to_move {
+        layout.moving = None;
+    }
+}
+
+/// Whether the members are again those that the ring before the move was made for. The partitions then return to the
+/// owners that still have them.
+fn is_given_up(layout: &Layout, moving: &Move) -> bool {
+    moving.ring.with_members(&placements(layout)) == moving.ring
+}
+
+/// The weight and the zone of each member that stays.
+fn placements(layout: &Layout) -> BTreeMap<NodeId, Placement> {
+    let staying = layout.members.iter().filter(|(_, member)| !member.leaving);
+    staying.map(|(node, member)| (*node, member.placement.clone())).collect()
 }
 
 /// The ring for the members that stay. If data must move anyway, `source` is the ring that it moves from.
 fn ring_for_members(layout: &Layout, source: Option<&Ring>) -> Ring {
-    let staying = layout.members.iter().filter(|(_, member)| !member.leaving);
-    let placements = staying.map(|(node, member)| (*node, member.placement.clone())).collect();
+    let placements = placements(layout);
     let ring = layout.ring.with_members(&placements);
     // `balanced` returns a ring only if it finds a better one.
     ring.balanced(source, &placements, layout.replicas).unwrap_or(ring)
 }
 
-/// Notes the report of a member. Returns whether that completes the stage.
-fn note_report(layout: &mut Layout, node: NodeId) -> bool {
-    if let Some(moving) = &mut layout.moving {
-        moving.done.insert(node);
-    }
-    layout.moving.as_ref().is_some_and(|moving| have_all_reported(layout, moving))
-}
-
-/// Whether all members have done their part of the current stage.
-fn have_all_reported(layout: &Layout, moving: &Move) -> bool {
-    layout.members.keys().all(|member| moving.done.contains(member))
+/// Whether no partition is left to move by itself, and all members that must report have done so.
+fn is_stage_complete(layout: &Layout) -> bool {
+    let Some(moving) = &layout.moving else { return false };
+    let have_all_reported = || layout.members.keys().all(|member| moving.done.contains(member));
+    moving.partitions().next().is_none() && (have_all_reported() || !layout.awaits_all_members())
 }
 
 /// Advances a move from copying to switching over, or ends it. Another follows if the members have changed meanwhile.
 fn finish_stage(layout: &mut Layout, new_epoch: Epoch) {
-    invariant!(
-        layout.moving.as_ref().is_some_and(|moving| have_all_reported(layout, moving)),
-        "a stage ends only when all members have done their part"
-    );
+    invariant!(is_stage_complete(layout), "a stage ends only when all have done their part");
     let Some(moving) = &mut layout.moving else { return };
     match moving.stage {
         Stage::Copy => {
@@ -360,7 +394,7 @@ fn finish_stage(layout: &mut Layout, new_epoch: Epoch) {
             moving.since = new_epoch;
             moving.done.clear();
         }
-        Stage::Switch => {
+        Stage::Switch | Stage::ByPartition(_) => {
             layout.moving = None;
             if !ring_fits_members(layout) {
                 move_partitions(layout, new_epoch);
@@ -387,7 +421,6 @@ mod tests {
 
     use super::*;
     use crate::model::id::{Incarnation, PartitionId, ShardId};
-    use crate::model::ring::Placement;
 
     fn add(name: &str, incarnation: u64) -> ClusterCommand {
         ClusterCommand::AddMember {
@@ -421,7 +454,10 @@ mod tests {
         let partitions = 8;
         let replicas = 3;
         let shards = 2;
-        found(ClusterId(1), NodeId::of_name("n1"), member, partitions, replicas, shards)
+        let founded =
+            found(ClusterId(1), NodeId::of_name("n1"), member, partitions, replicas, shards);
+        // These tests are about the stages. `tests/protocol/moves.rs` covers partitions that move by themselves.
+        Layout { version: ClusterVersion::OLDEST, ..founded }
     }
 
     fn after(layout: &Layout, command: &ClusterCommand) -> Layout {
@@ -481,7 +517,7 @@ mod tests {
         for node in ["n1", "n2"].map(NodeId::of_name) {
             layout = after(&layout, &ClusterCommand::MoveDone { node, since });
         }
-        assert_eq!(stage(&layout), Some(Stage::Switch));
+        assert!(layout.is_switching());
         layout = settled(after(&layout, &update("n2", 3, "")));
         let claims = |name| {
             let claimants = (0..8).map(|partition| layout.ring.claimant(PartitionId(partition)));
@@ -510,7 +546,7 @@ mod tests {
         for node in [NodeId::of_name("n1"), NodeId::of_name("n2")] {
             layout = after(&layout, &ClusterCommand::MoveDone { node, since });
         }
-        assert_eq!(stage(&layout), Some(Stage::Switch));
+        assert!(layout.is_switching());
         let ring = layout.ring.clone();
         layout = after(&layout, &add("n3", 3));
         assert_eq!(layout.ring, ring);
@@ -541,10 +577,11 @@ mod tests {
         for node in layout.members.clone().into_keys() {
             layout = after(&layout, &ClusterCommand::MoveDone { node, since });
         }
-        assert_eq!(stage(&layout), Some(Stage::Switch));
+        assert!(layout.is_switching());
         layout = after(&layout, &add("n3", 33));
         for partition in (0..8).map(PartitionId) {
-            assert_eq!(layout.filled_owners(partition), layout.readers(partition));
+            let counted = layout.counted_owners(partition);
+            assert!(!counted.others.contains(&NodeId::of_name("n3")));
             assert_eq!(layout.readers(partition).len(), 2);
             assert!(layout.writers(partition).contains(&NodeId::of_name("n3")));
         }

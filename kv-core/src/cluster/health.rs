@@ -25,4 +25,4 @@ pub use self::diagnosis::{
 pub use self::report::{
     Disagreement, Exposure, GroupReport, MemberReport, NearLimit, OutdatedFolder, Vitals,
 };
-pub use self::topology::{ListedMember, Topology};
+pub use self::topology::{AlsoCounted, ListedMember, Topology};

@@ -22,7 +22,7 @@ use crate::model::message::raft::Membership;
 use crate::model::release::ClusterVersion;
 use crate::model::request::Reply;
 use crate::model::request::admin::LostShard;
-use crate::model::ring::layout::{Layout, Stage};
+use crate::model::ring::layout::Layout;
 use crate::model::time::Mono;
 
 /// The change that a client waits for. Each variant describes the state that fulfils it.
@@ -105,9 +105,7 @@ impl PendingChange {
         match self {
             // A merge is done once reads find the keys that either node had stored before. They do when the partitions
             // have been copied to their new owners.
-            Self::Merge(_) => {
-                layout.moving.as_ref().is_none_or(|moving| moving.stage != Stage::Copy)
-            }
+            Self::Merge(_) => layout.moving.is_none() || layout.is_switching(),
             // A member that is not removed by force must be gone, with its data moved and its vote taken away. If this
             // node removes itself, it no longer learns who votes, so it does not wait to lose its own vote.
             &Self::Remove { node, force, .. } => {

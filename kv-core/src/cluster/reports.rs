@@ -2,7 +2,8 @@
 //!
 //! A report says one of these things:
 //!
-//! - This member has done its part of a *stage* of a move of partitions.
+//! - This member has sent some partitions to their new owners, or has done its part of a whole *stage* of a move.
+//! - Some partitions may begin another *phase* of their move. Only the leader of the metadata group says that.
 //! - A shard of `strong` that this member leads has *settled* on its assigned voters.
 //! - A leaving member is *drained*: nothing needs it any more. Only the leader of the metadata group says that.
 //! - This member's *entry* in the layout is outdated: it was started with another address, weight, zone or release.
@@ -12,14 +13,16 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::Cluster;
+use super::{Cluster, partition_moves};
 use crate::io::outbox::Outbox;
 use crate::model::id::{Epoch, NodeId, ShardId};
 use crate::model::message::Hello;
 use crate::model::message::cluster::ClusterCommand;
 use crate::model::ring::layout::Layout;
+use crate::model::ring::moves::{MovePhase, PhaseId};
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono, Now};
+use crate::peers::View;
 
 /// In a large cluster, a member waits this long, times the number of members, before it reports its part of a move.
 /// Every report reaches all members, and the next node that joins restarts the move, which makes the report worthless.
@@ -30,8 +33,12 @@ const REPORT_DELAY_PER_MEMBER: Micros = Micros::from_millis(30);
 pub(super) struct Reports {
     /// The stage of a move that this node has finished, named by the epoch in which the stage began.
     finished_stage: Option<Epoch>,
-    /// The earliest time to report the finished stage, or to repeat that report.
-    stage_report_at: Mono,
+    /// The partitions that this node has sent to their new owners.
+    sent_partitions: Vec<PhaseId>,
+    /// The earliest time to report on the move, or to repeat that report.
+    move_report_at: Mono,
+    /// Whether the leader must check if partitions can begin another phase.
+    must_review_move: bool,
     /// The shards led by this node that have reached their placement, with the epoch of that placement. Each is
     /// reported until the layout says that it has settled.
     settled_shards: BTreeMap<ShardId, Epoch>,
@@ -39,7 +46,17 @@ pub(super) struct Reports {
 
 impl Reports {
     pub(super) fn new(now: Mono) -> Self {
-        Self { finished_stage: None, stage_report_at: now, settled_shards: BTreeMap::new() }
+        Self {
+            finished_stage: None,
+            sent_partitions: Vec::new(),
+            move_report_at: now,
+            must_review_move: false,
+            settled_shards: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn request_review_of_move(&mut self) {
+        self.must_review_move = true;
     }
 
     pub(super) fn has_settled_shards(&self) -> bool {
@@ -49,6 +66,7 @@ impl Reports {
     /// Forgets all reports, because their epochs are those of the cluster that this node has left.
     pub(super) fn on_other_cluster(&mut self) {
         self.finished_stage = None;
+        self.sent_partitions.clear();
         self.settled_shards.clear();
     }
 }
@@ -60,10 +78,66 @@ impl Cluster {
             return; // The stage was reported before, and the retry timer repeats that.
         }
         self.reports.finished_stage = Some(since);
-        self.update_retry_timer(now.mono);
-        // In a small cluster the delay is zero, and the report leaves at once. Otherwise the retry timer sends it.
-        self.delay_stage_report(now.mono);
-        self.report_finished_stage(now.mono, out);
+        self.report_on_move_soon(now.mono, out);
+    }
+
+    /// Reports that this node has sent some partitions to their new owners. While `is_sending` others, it leaves that
+    /// to the retry timer, which reports many at once.
+    pub fn on_partitions_sent(
+        &mut self,
+        now: Now,
+        sent: Vec<PhaseId>,
+        is_sending: bool,
+        out: &mut Outbox,
+    ) {
+        let Some(layout) = &self.layout else { return };
+        let is_joint = |phase: &PhaseId| {
+            layout
+                .partition_move(phase.partition)
+                .is_some_and(|moving| moving.phase == MovePhase::Joint)
+        };
+        self.reports.sent_partitions.extend(sent);
+        if is_sending {
+            return;
+        }
+
+        // Requests need more answers during `Joint`, so even a large cluster ends that phase at once.
+        if self.reports.sent_partitions.iter().any(is_joint) {
+            self.reports.move_report_at = now.mono;
+            self.report_on_move(now.mono, out);
+        } else {
+            self.report_on_move_soon(now.mono, out);
+        }
+    }
+
+    /// In a small cluster, the report leaves at once. Otherwise, the retry timer sends it after a delay.
+    fn report_on_move_soon(&mut self, now: Mono, out: &mut Outbox) {
+        self.update_retry_timer(now);
+        // Further reports must not put off one that waits already.
+        if self.reports.move_report_at <= now {
+            self.delay_move_report(now);
+        }
+        self.report_on_move(now, out);
+    }
+
+    /// As the leader, lets moving partitions begin another phase where that is due. Does nothing unless the layout has
+    /// changed, or the retry timer has fired, since the last call.
+    pub fn review_move(&mut self, peers: &View, is_own_disk_full: bool, out: &mut Outbox) {
+        let is_due = core::mem::take(&mut self.reports.must_review_move);
+        let me = self.me.node;
+        let Some(layout) = &self.layout else { return };
+        if !is_due || self.leader != Some(me) {
+            return;
+        }
+
+        let is_up = |node| peers.can_reach(node);
+        let is_full =
+            |node| if node == me { is_own_disk_full } else { peers.full().contains(&node) };
+        let is_fit = |node| is_up(node) && !is_full(node);
+        for command in partition_moves::next_phases(layout, is_up, is_fit) {
+            // A refused proposal is made again at the next review.
+            let _ = self.propose(command, out);
+        }
     }
 
     /// Reports that a shard led by this node has reached the placement decided in epoch `since`.
@@ -111,31 +185,44 @@ impl Cluster {
         }
     }
 
-    /// Reports that this node has done its part of a stage, unless the layout already says so.
-    pub(super) fn report_finished_stage(&mut self, now: Mono, out: &mut Outbox) {
-        let moving = self.layout.as_ref().and_then(|layout| layout.moving.as_ref());
-        let Some(moving) = moving else { return };
-        let since = moving.since;
+    /// Reports what this node has done for the move, unless the layout already says so.
+    pub(super) fn report_on_move(&mut self, now: Mono, out: &mut Outbox) {
+        let me = self.me.node;
+        let Some(layout) = &self.layout else { return };
+        let reports = &mut self.reports;
+        reports.sent_partitions.retain(|phase| partition_moves::is_awaited(layout, me, *phase));
+        let Some(moving) = &layout.moving else { return };
+        if now < reports.move_report_at {
+            return;
+        }
 
-        let is_unreported =
-            self.reports.finished_stage == Some(since) && !moving.done.contains(&self.me.node);
-        if is_unreported && self.reports.stage_report_at <= now {
-            self.delay_stage_report(now);
-            let command = ClusterCommand::MoveDone { node: self.me.node, since };
-            // If the leader cannot be reached, the report is repeated until the stage is over.
+        let mut commands = Vec::new();
+        if !reports.sent_partitions.is_empty() {
+            let phases = reports.sent_partitions.clone();
+            commands.push(ClusterCommand::PartitionsSent { sender: me, phases });
+        }
+        let since = moving.since;
+        let is_unreported = reports.finished_stage == Some(since) && !moving.done.contains(&me);
+        if is_unreported && layout.awaits_all_members() {
+            commands.push(ClusterCommand::MoveDone { node: me, since });
+        }
+
+        for command in commands {
+            self.delay_move_report(now);
+            // If the leader cannot be reached, the report is repeated until the layout shows it.
             let _ = self.propose(command, out);
         }
     }
 
     /// Makes a member of a large cluster wait before its next report; see [`REPORT_DELAY_PER_MEMBER`].
-    fn delay_stage_report(&mut self, now: Mono) {
+    fn delay_move_report(&mut self, now: Mono) {
         let layout_if_large =
             self.layout.as_ref().filter(|layout| layout.is_large(&Settings::default()));
         let delay = match layout_if_large {
             Some(layout) => Micros(layout.members.len() as u64 * REPORT_DELAY_PER_MEMBER.0),
             None => Micros(0),
         };
-        self.reports.stage_report_at = now + delay;
+        self.reports.move_report_at = now + delay;
     }
 
     /// Whether this member was started with another address, weight, zone or release than the layout contains.

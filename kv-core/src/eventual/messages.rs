@@ -7,6 +7,7 @@
 //! | `StoreBatch`, `StoredAll` | Like `Store` for several keys, and like `Stored` for several requests. |
 //! | `FetchedEqual` | Replaces `Fetched` if the replica's copy matches the digest in the request. |
 //! | `Forward`, `Forwarded` | A node passes on a client's request, and gets the result back. |
+//! | `Compare`, `Compared` | A member asks a new owner in which buckets their copies of a partition differ. |
 //! | `HandOff`, `HandedOff` | A member sends objects to a new owner of their partition, which confirms them. |
 //! | `HandOffClock` | After the objects, the member lists what it holds, so that the new owner learns of deletes. |
 //! | `AntiEntropy`, `Scanning` | These belong to the background repairs, and to scans of the keyspace. |
@@ -16,12 +17,15 @@
 
 use super::coordinator::Timeout;
 use super::gathered_stores::store_alone;
+use super::partition_handoff::{Answer, receiving};
 use super::replica::answers::Sender;
-use super::{Env, Eventual, partition_handoff};
+use super::{Env, Eventual};
 use crate::model::id::NodeId;
 use crate::model::message::eventual::EventualMessage;
+use crate::model::message::eventual::anti_entropy::AntiEntropy;
 use crate::model::message::eventual::scan::Scanning;
 use crate::model::request::ReplyLimit;
+use crate::model::ring::moves::PhaseId;
 use crate::requests::Origin;
 use crate::storage::Waits;
 
@@ -79,11 +83,17 @@ impl Eventual {
             EventualMessage::Forwarded { correlation, result } => {
                 active_coordinator.on_forwarded(from, correlation, result.map(|reply| *reply));
             }
+            EventualMessage::Compare { correlation, phase, hashes, seen } => {
+                receiving::compare(env, replica, from, correlation, phase, &hashes, &seen);
+            }
+            EventualMessage::Compared { correlation, differing } => {
+                handoff.on_answer(env, replica, from, correlation, Answer::Differing(differing));
+            }
             EventualMessage::HandOff { correlation, epoch, objects } => {
-                // A member hands over objects because their partition moves to this node. `epoch` names the copying
-                // stage of that move. A node that does not know of the move yet would believe that it does not
-                // own these objects, and would remove them again. So it does not answer, and the sender tries again.
-                if !partition_handoff::is_copying_since(env.layout, epoch) {
+                // Objects of several partitions, or none at all, come only while all partitions move together.
+                let first = objects.first().map(|(key, _)| env.layout.ring.partition_of(key));
+                let phase = PhaseId { partition: first.unwrap_or_default(), since: epoch };
+                if !receiving::is_current(env, phase) {
                     return;
                 }
                 if let Ok(at) = coordinator.with(env, replica).store_or_restore(&objects) {
@@ -95,9 +105,12 @@ impl Eventual {
                 self.arriving_clocks.on_clock(env, replica, from, epoch, versions, waits)
             }
             EventualMessage::HandedOff { correlation } => {
-                if let Some(handoff) = handoff {
-                    handoff.on_handed_off(env, from, correlation);
-                }
+                handoff.on_answer(env, replica, from, correlation, Answer::Stored);
+            }
+            EventualMessage::AntiEntropy(AntiEntropy::Missing { correlation, keys })
+                if handoff.awaits(correlation) =>
+            {
+                handoff.on_answer(env, replica, from, correlation, Answer::Missing(keys));
             }
             EventualMessage::AntiEntropy(message) => {
                 repairs.on_message(env, replica, coordinator, from, message, waits)

@@ -110,7 +110,6 @@ pub(super) enum OnDamage {
 
 /// An object that has not been decoded yet, because callers skip many objects after a look at the key.
 pub(super) struct StoredObject<'a> {
-    pub(super) partition: PartitionId,
     /// The client's key, without the partition.
     pub(super) key: &'a [u8],
     pub(super) encoded: &'a [u8],
@@ -150,8 +149,8 @@ impl<'a> Objects<'a> {
 
 impl<'a> StoredObject<'a> {
     fn of(Item { key, value, at }: Item<'a>, on_damage: OnDamage) -> Result<Self, ReadFault> {
-        let (partition, key) = parse_object_key(key).ok_or(UNDECODABLE)?;
-        Ok(Self { partition, key, encoded: value, at, on_damage })
+        let (_, key) = parse_object_key(key).ok_or(UNDECODABLE)?;
+        Ok(Self { key, encoded: value, at, on_damage })
     }
 
     /// Decodes the object. Returns `None` for a damaged one that is skipped.
@@ -184,11 +183,11 @@ mod tests {
             let mut objects = Objects::new(store.scan_prefix(OBJECTS, &[]), on_damage);
             let mut found = Vec::new();
             while let Some(stored) = objects.next(&disk)? {
-                found.extend(stored.decode()?.map(|_| (stored.partition, stored.key.to_vec())));
+                found.extend(stored.decode()?.map(|_| stored.key.to_vec()));
             }
             Ok(found)
         };
         assert_eq!(read(OnDamage::Fail), Err(UNDECODABLE));
-        assert_eq!(read(OnDamage::Skip).unwrap(), [(PartitionId(2), b"b".to_vec())]);
+        assert_eq!(read(OnDamage::Skip).unwrap(), [b"b".to_vec()]);
     }
 }

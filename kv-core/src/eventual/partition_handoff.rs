@@ -1,414 +1,349 @@
-//! The hand-off of partitions: when their owners change, every member sends its objects to the new owners.
+//! The hand-off of partitions: this node's part as a *sender* in a [move](crate::model::ring::moves).
 //!
-//! Such a change is a *move*. It has two stages: members copy their data, and then reads switch to the new owners. The
-//! cluster goes on when each member reports its part of a stage as done. A [`HandOff`] is this node's part, and the
-//! timer drives it. In the copying stage, it sends two things, one *batch* at a time:
+//! The layout says which partitions this node must send, and to whom. [`HandOff`] starts a [`Transfer`] for each
+//! partition and receiver, a few at a time, and the timer drives them. Once all receivers have a partition, the node
+//! reports it to the metadata group. [`receiving`] is the other side.
 //!
-//! 1. Its objects, in the order of its store. The next batch follows when all receivers have the last one on disk.
-//!    Repeated batches are harmless, because objects are merged. New writes go to old and new owners anyway.
-//! 2. The [partition clocks](super::replica::partition_clock) that it had when the stage began, because a delete whose
-//!    tombstone is gone exists only in those. Each clock comes with a list of this node's keys. Suppose that a stale
-//!    member has sent a new owner a deleted value. The clock covers that value, but the list lacks it, so the new owner
-//!    knows to remove it ([`arriving_clocks`]).
+//! Nothing of this is stored. After a restart, the transfers begin again, and find little left to send.
 //!
-//! What a member no longer owns is [removed later](super::repair::hinted_handoff). A member sends all objects of a
-//! partition, even those that the new owner has already.
+//! What a member no longer owns is [removed later](super::repair::hinted_handoff).
 
-mod arriving_clocks;
+pub(super) mod receiving;
+mod transfer;
 
-use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::task::Poll;
 
-use bytes::Bytes;
-
-pub(super) use self::arriving_clocks::ArrivingClocks;
+pub(super) use self::transfer::Answer;
+use self::transfer::Transfer;
 use super::Env;
-use super::objects::{Objects, OnDamage, object_key};
-use super::replica::{Page, Replica};
+use super::replica::Replica;
+use super::replica::answers::send_layout;
 use super::throttle::Throttle;
-use crate::model::error::ReadFault;
+use crate::format::keys::OBJECTS;
 use crate::model::event::EventKind;
-use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
-use crate::model::limit::Limit;
+use crate::model::id::{Epoch, NodeId, PartitionId};
 use crate::model::message::CorrelationId;
-use crate::model::message::cluster::ClusterMessage;
-use crate::model::message::eventual::EventualMessage;
-use crate::model::message::eventual::anti_entropy::{Covered, Versions};
-use crate::model::ring::layout::{Layout, Stage};
+use crate::model::ring::layout::Layout;
+use crate::model::ring::moves::{MovePhase, PhaseId, Stage};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
-use crate::model::version::{Clock, Object};
-use crate::storage::disk::Disk;
-use crate::storage::{Direction, PASSED_MAX, RETRY_WHILE_READING, Step, Waits};
+use crate::model::timers::earliest;
+use crate::storage::Waits;
 
-/// The size at which a batch is full, in bytes.
-const BATCH_BYTES: u64 = 256 << 10;
+/// The most transfers that run at a time. While one waits for an answer, the others use the time.
+const TRANSFERS_MAX: usize = 4;
 
-/// Objects that nobody gets still take time to read. This many of their bytes fill a batch as much as one sent byte.
-const EXAMINED_PER_SENT_BYTE: u64 = 4;
+/// The most transfers at a time, if the last ones are of partitions in the phase `Joint`. These have little to send,
+/// and must not wait for long transfers of other partitions.
+const TRANSFERS_WITH_JOINT_MAX: usize = 12;
 
-/// The maximum number of objects to look at for one batch, so that other work is not held up.
-const BATCH_OBJECTS: Limit = Limit { usual: 512, lowest: 8 };
+/// How soon the node looks again whether a transfer can begin.
+const RETRY_INTERVAL: Micros = Micros::from_millis(50);
 
-/// How long a batch may stay unconfirmed before it is sent again. Each further [`BATCH_BYTES`] add as much time.
-const RESEND_TIMEOUT: Micros = Micros::from_millis(1_000);
-
-/// However large a batch is, it gets at most this many times [`RESEND_TIMEOUT`].
-const RESEND_FACTOR_MAX: u64 = 60;
-
-/// This node's part of one stage of a move.
-#[derive(Clone, Debug)]
+/// This node's part in the current move, if there is one.
+#[derive(Clone, Debug, Default)]
 pub(super) struct HandOff {
-    /// The number of the layout in which the stage began. It identifies the stage.
-    stage_epoch: Epoch,
-    /// Where to continue in the store, or `None` at its end.
-    next_store_key: Option<Vec<u8>>,
-    /// The clocks that remain to be sent after the objects.
-    unsent_clocks: Vec<UnsentClock>,
-    batch: Batch,
+    /// The partitions that this node must send, each with the receivers that do not have it yet.
+    duties: BTreeMap<PhaseId, Vec<NodeId>>,
+    /// The transfers that have begun. One that has lost its receiver keeps its progress, and pauses.
+    transfers: Vec<Transfer>,
+    /// When to look for transfers that can begin. `None` if all duties are done.
+    look_at: Option<Mono>,
     /// Keeps the hand-off within the setting `move_bytes_per_second`.
     throttle: Throttle,
-    /// The log must be durable up to here before the current batch leaves.
-    depends_on: LogPosition,
-    /// When to send the next batch, or the current one again.
-    next_send_at: Mono,
-    /// How many objects each new owner has confirmed so far.
-    confirmed_objects: BTreeMap<NodeId, u64>,
-    /// The disk read that the next batch waits for, if any.
-    waits: Waits,
+    /// The partitions that have been sent, until the node takes them for its report.
+    unreported: Vec<PhaseId>,
+    /// The stage of the move, if each member must report on it.
+    stage: Option<StageToReport>,
+    admission: Admission,
+    /// The epoch of the last layout that each receiver was sent.
+    sent_layouts: BTreeMap<NodeId, Epoch>,
+    /// For each receiver, the latest phase in which a transfer to it has ended.
+    confirmed_epochs: BTreeMap<NodeId, Epoch>,
+    /// How many objects each receiver has got since the last event about it.
+    sent_objects: BTreeMap<NodeId, u64>,
 }
 
-/// What is being sent now: some objects, or one clock.
-#[derive(Clone, Debug, Default)]
-struct Batch {
-    correlation: CorrelationId,
-    /// The message for each new owner that has not confirmed the batch.
-    awaited: BTreeMap<NodeId, EventualMessage>,
-    /// The size of the objects, in bytes.
-    bytes: u64,
-    /// Whether the batch is empty because a read has failed.
-    read_failed: bool,
+#[derive(Clone, Copy, Debug)]
+struct StageToReport {
+    since: Epoch,
+    /// Whether the report must wait until this node has sent all its partitions.
+    awaits_duties: bool,
 }
 
-impl Batch {
-    fn is_confirmed(&self) -> bool {
-        self.awaited.is_empty()
-    }
-
-    /// How long to wait after sending. If nobody has to confirm anything, the next batch follows at once, unless the
-    /// objects could not be read.
-    fn wait_after_sending(&self) -> Micros {
-        if self.is_confirmed() && !self.read_failed {
-            return Micros(0);
-        }
-        let factor = (1 + self.bytes / BATCH_BYTES).min(RESEND_FACTOR_MAX);
-        Micros(RESEND_TIMEOUT.0 * factor)
-    }
-}
-
-/// The clock that this node had of a partition when the stage began.
-#[derive(Clone, Debug)]
-struct UnsentClock {
-    partition: PartitionId,
-    seen: Clock,
-    /// The first key of the partition that has not been listed with the clock yet.
-    next_key: Bytes,
-}
-
-/// The next objects of a hand-off, as read from the store.
-#[derive(Default)]
-struct NextObjects {
-    /// The objects to send to each new owner, with their keys.
-    by_receiver: BTreeMap<NodeId, Vec<(Bytes, Object)>>,
-    bytes: u64,
-    /// The log position that the objects depend on.
-    depends_on: LogPosition,
-    /// Where to continue in the store, or `None` at its end.
-    next: Option<Vec<u8>>,
-}
-
-impl NextObjects {
-    /// Reads objects until the batch is full or a limit is reached, and sorts them by their receivers.
-    ///
-    /// `objects_left` limits the objects that are examined, and `scan_budget` the removed keys that are stepped over.
-    fn read(
-        mut objects: Objects<'_>,
-        disk: &dyn Disk,
-        mut objects_left: usize,
-        mut scan_budget: usize,
-        receivers: impl Fn(PartitionId) -> Vec<NodeId>,
-    ) -> Result<Self, ReadFault> {
-        let mut read = Self::default();
-        let mut examined_bytes = 0;
-        while let Some(step) = objects.step(disk, &mut scan_budget)? {
-            let stored = match step {
-                Step::Found(stored) => stored,
-                Step::Paused(key) => {
-                    // The scan has used up its budget on removed keys. A zero byte makes the next possible key.
-                    let next = [key, &[0]].concat();
-                    return Ok(Self { next: Some(next), ..read });
-                }
-            };
-
-            let is_full = BATCH_BYTES <= read.bytes.max(examined_bytes / EXAMINED_PER_SENT_BYTE);
-            if is_full || objects_left == 0 {
-                let next = object_key(stored.partition, stored.key).into_vec();
-                return Ok(Self { next: Some(next), ..read });
-            }
-            objects_left -= 1;
-            examined_bytes += stored.encoded.len() as u64;
-
-            let receivers = receivers(stored.partition);
-            if receivers.is_empty() {
-                continue;
-            }
-
-            let Some(object) = stored.decode()? else { continue };
-            read.depends_on = read.depends_on.max(stored.at);
-            for owner in receivers {
-                read.bytes += stored.encoded.len() as u64;
-                let entry = (Bytes::copy_from_slice(stored.key), object.clone());
-                read.by_receiver.entry(owner).or_default().push(entry);
-            }
-        }
-        Ok(read)
-    }
+/// What this node held when it was admitted, or when it started if that was later.
+#[derive(Clone, Copy, Debug, Default)]
+struct Admission {
+    epoch: Epoch,
+    was_empty: bool,
 }
 
 impl HandOff {
-    /// Starts, restarts or ends this node's part of a move, as the layout requires.
-    pub(super) fn follow_layout(
-        env: &Env<'_>,
-        replica: &Replica,
-        current: Option<Self>,
-    ) -> Option<Self> {
-        let moving = env.layout.moving.as_ref()?;
-        if current.as_ref().is_some_and(|handoff| handoff.stage_epoch == moving.since) {
-            return current;
+    /// Takes on the duties of a new layout. Those that it has not changed keep their progress.
+    pub(super) fn follow_layout(&mut self, env: &mut Env<'_>, replica: &Replica) {
+        let layout = env.layout;
+        let me = replica.id();
+        self.note_admission(env, me);
+
+        let to_report = layout.moving.as_ref().filter(|_| layout.awaits_all_members());
+        self.stage = to_report.map(|moving| StageToReport {
+            since: moving.since,
+            awaits_duties: moving.stage == Stage::Copy,
+        });
+
+        let mut earlier = core::mem::take(&mut self.duties);
+        for partition in (0..layout.ring.partitions()).map(PartitionId) {
+            if let Some(since) = layout.sending_since(partition)
+                && layout.awaits_sender(me, partition)
+            {
+                let phase = PhaseId { partition, since };
+                let receivers = earlier.remove(&phase).unwrap_or_else(|| {
+                    let receivers = self.receivers(layout, me, partition);
+                    if receivers.is_empty() {
+                        self.unreported.push(phase);
+                    }
+                    receivers
+                });
+                self.duties.insert(phase, receivers);
+            }
         }
 
-        // Only the copying stage sends anything. In the other stage, this node's part is done at once.
-        let is_copying = moving.stage == Stage::Copy;
-        let unsent_clocks = (0..env.layout.ring.partitions())
-            .map(PartitionId)
-            .filter(|partition| is_copying && has_clock(replica, *partition))
-            .map(|partition| UnsentClock {
-                partition,
-                seen: replica.full_clock(partition),
-                next_key: Bytes::new(),
-            })
-            .collect();
-        Some(Self {
-            unsent_clocks,
-            batch: Batch::default(),
-            throttle: Throttle::default(),
-            stage_epoch: moving.since,
-            next_store_key: is_copying.then(|| object_key(PartitionId(0), &[]).to_vec()),
-            depends_on: LogPosition::START,
-            next_send_at: env.now.mono,
-            confirmed_objects: BTreeMap::new(),
-            waits: Waits::default(),
-        })
+        self.transfers.retain(|transfer| self.duties.contains_key(&transfer.phase()));
+        self.look_at = self.has_open_duties().then_some(env.now.mono);
+    }
+
+    /// Finds out whether this node has brought keys along. Later, it could not tell them from those that it was sent.
+    fn note_admission(&mut self, env: &mut Env<'_>, me: NodeId) {
+        let Some(member) = env.layout.members.get(&me) else { return };
+        if self.admission.epoch == member.since {
+            return;
+        }
+
+        // If the answer is not in memory, the node assumes that it has keys. That only costs some comparisons.
+        let has_objects = env.store.attempt(&mut Waits::default(), &*env.disk, |store, disk| {
+            store.scan_prefix(OBJECTS, &[]).next(disk).map(|first| first.is_some())
+        });
+        let was_empty = matches!(has_objects, Poll::Ready(Ok(false)));
+        self.admission = Admission { epoch: member.since, was_empty };
+    }
+
+    /// The members to send a partition to. A newcomer that came empty has only what its owners have sent it.
+    fn receivers(&self, layout: &Layout, me: NodeId, partition: PartitionId) -> Vec<NodeId> {
+        let is_first_move = layout.ring_epoch == self.admission.epoch;
+        let has_nothing_to_add = self.admission.was_empty
+            && is_first_move
+            && layout.partition_move(partition).is_some()
+            && !layout.readers(partition).contains(&me);
+        if has_nothing_to_add { Vec::new() } else { layout.receivers(me, partition) }
+    }
+
+    fn has_open_duties(&self) -> bool {
+        self.duties.values().any(|receivers| !receivers.is_empty())
+    }
+
+    /// The epoch in which the stage of the move began, once this node has done its part.
+    pub(super) fn stage_done(&self) -> Option<Epoch> {
+        let stage = self.stage?;
+        let is_busy = stage.awaits_duties && self.look_at.is_some();
+        (!is_busy).then_some(stage.since)
+    }
+
+    /// Takes the partitions that all their receivers have got since the last call.
+    pub(super) fn take_sent(&mut self) -> Vec<PhaseId> {
+        core::mem::take(&mut self.unreported)
+    }
+
+    /// The partitions whose transfers have begun, and not ended.
+    pub(super) fn being_sent(&self) -> impl Iterator<Item = PartitionId> {
+        self.transfers.iter().map(|transfer| transfer.phase().partition)
     }
 
     pub(super) fn next_deadline(&self) -> Option<Mono> {
-        // The timer is needed until this node's part is done.
-        (!self.is_done()).then_some(self.next_send_at)
+        earliest(self.look_at, self.transfers.iter().map(Transfer::next_deadline).min())
     }
 
-    pub(super) fn is_done(&self) -> bool {
-        self.next_store_key.is_none() && self.unsent_clocks.is_empty() && self.batch.is_confirmed()
-    }
-
-    /// The epoch in which the stage began, once this node has done its part.
-    pub(super) fn stage_done(&self) -> Option<Epoch> {
-        self.is_done().then_some(self.stage_epoch)
-    }
-
-    /// Sends the next batch, or the current one again if it has stayed unconfirmed for too long.
+    /// Begins further transfers, and continues those that are due.
     pub(super) fn on_timer(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
-        let is_due = self.next_deadline().is_some_and(|at| at <= env.now.mono);
-        if !is_due {
-            return;
+        let now = env.now.mono;
+        if self.look_at.is_some_and(|at| at <= now) {
+            self.look_at = Some(now + RETRY_INTERVAL);
+            self.begin_transfers(env, replica);
         }
 
-        let rate = env.settings.get(Setting::MoveBytesPerSecond);
-        if let Some(wait) = self.throttle.time_to_wait(env.now.mono, rate) {
-            self.next_send_at = env.now.mono + wait;
-            return;
-        }
-
-        // The last batch is confirmed, so prepare the next one: objects while there are any, and then clocks.
-        if self.batch.is_confirmed() {
-            self.batch = Batch { correlation: replica.new_correlation(), ..Batch::default() };
-            // `prepare_objects` sets the next key again, unless it has reached the end of the store.
-            match self.next_store_key.take() {
-                Some(next_store_key) => self.prepare_objects(env, replica, next_store_key),
-                None => self.prepare_clock(env, replica),
-            }
-
-            // The batch cannot be prepared until a read of the disk has ended.
-            if self.waits.awaited().is_some() {
-                self.next_send_at = env.now.mono + RETRY_WHILE_READING;
-                return;
+        for index in 0..self.transfers.len() {
+            if self.transfers[index].next_deadline() <= now {
+                self.continue_transfer(env, replica, index);
             }
         }
-
-        self.send_batch(env);
+        self.end_transfers(env);
     }
 
-    /// Records that a new owner has the current batch on disk.
-    pub(super) fn on_handed_off(
-        &mut self,
-        env: &mut Env<'_>,
-        from: NodeId,
-        correlation: CorrelationId,
-    ) {
-        if self.batch.correlation != correlation {
-            return;
+    /// Begins the transfers for which there is room, and ends the duties that need none.
+    fn begin_transfers(&mut self, env: &Env<'_>, replica: &Replica) {
+        let mut duties = core::mem::take(&mut self.duties);
+        for (&phase, receivers) in duties.iter_mut().filter(|(_, receivers)| !receivers.is_empty())
+        {
+            let partition = phase.partition;
+            // A partition has no tree right after a start, and while it is damaged.
+            let Some(tree) = replica.trees().get(partition) else { continue };
+            if may_lack_needed_writes(env, replica.id(), partition) {
+                continue;
+            }
+
+            let moving = env.layout.partition_move(partition);
+            let is_joint = moving.is_some_and(|moving| moving.phase == MovePhase::Joint);
+            let is_empty = tree.is_empty() && replica.stored_clock(partition).is_none();
+            if is_empty {
+                // Before a receiver counts, it must have shown that it runs, and knows that it is an owner.
+                receivers
+                    .retain(|receiver| is_joint && !self.has_confirmed(*receiver, phase.since));
+            }
+            if receivers.is_empty() {
+                self.unreported.push(phase);
+                continue;
+            }
+            if !is_joint && follows_other_sender(env, replica.id(), partition) {
+                continue;
+            }
+
+            let transfers_max = if is_joint { TRANSFERS_WITH_JOINT_MAX } else { TRANSFERS_MAX };
+            for &receiver in receivers.iter() {
+                if self.may_begin(env, phase, receiver, transfers_max) {
+                    self.transfers.push(Transfer::new(env, replica, tree, phase, receiver));
+                }
+            }
+        }
+        self.duties = duties;
+    }
+
+    fn has_confirmed(&self, receiver: NodeId, epoch: Epoch) -> bool {
+        self.confirmed_epochs.get(&receiver).is_some_and(|confirmed| epoch <= *confirmed)
+    }
+
+    /// Whether a transfer is new, and has room. One whose receiver does not answer holds up only others to that
+    /// receiver.
+    fn may_begin(
+        &self,
+        env: &Env<'_>,
+        phase: PhaseId,
+        receiver: NodeId,
+        transfers_max: usize,
+    ) -> bool {
+        let to_receiver =
+            || self.transfers.iter().filter(|transfer| transfer.receiver() == receiver);
+        let has_begun = to_receiver().any(|transfer| transfer.phase() == phase);
+        let competing = self
+            .transfers
+            .iter()
+            .filter(|transfer| transfer.receiver() == receiver || !transfer.is_overdue());
+        env.peers.can_reach(receiver) && !has_begun && competing.count() < transfers_max
+    }
+
+    /// Lets a transfer take its next step. Objects wait for the rate limit, and until the receiver has confirmed those
+    /// of all other transfers, so that they do not pile up on a narrow link.
+    fn continue_transfer(&mut self, env: &mut Env<'_>, replica: &mut Replica, index: usize) {
+        let now = env.now.mono;
+        let rate = env.settings.get(Setting::MoveBytesPerSecond);
+        let receiver = self.transfers[index].receiver();
+
+        if self.transfers[index].has_objects_to_send() {
+            let is_link_busy = self.transfers.iter().any(|other| {
+                other.receiver() == receiver && other.awaits_confirmation_of_objects()
+            });
+            let for_link = is_link_busy.then_some(RETRY_INTERVAL);
+            if let Some(wait) = for_link.max(self.throttle.time_to_wait(now, rate)) {
+                return self.transfers[index].continue_at(now + wait);
+            }
         }
 
-        if let Some(EventualMessage::HandOff { objects, .. }) = self.batch.awaited.remove(&from) {
-            *self.confirmed_objects.entry(from).or_default() += objects.len() as u64;
-        }
-        if self.batch.is_confirmed() {
-            self.next_send_at = env.now.mono;
+        // The receiver accepts nothing until it knows of the phase, and the leader's layout may be late or lost.
+        let transfer = &mut self.transfers[index];
+        let sent_layout = self.sent_layouts.entry(receiver).or_default();
+        let may_lack_layout = *sent_layout < transfer.phase().since || transfer.is_ignored();
+        if may_lack_layout && env.peers.is_linked(receiver) {
+            *sent_layout = env.layout.epoch;
+            send_layout(env, receiver);
         }
 
-        if self.is_done() {
-            for (to, objects) in core::mem::take(&mut self.confirmed_objects) {
+        let bytes = transfer.take_step(env, replica);
+        self.throttle.record(bytes, now, rate);
+    }
+
+    /// Removes the transfers that are complete, and notes the partitions that all their receivers have now.
+    fn end_transfers(&mut self, env: &mut Env<'_>) {
+        for transfer in self.transfers.extract_if(.., |transfer| transfer.is_complete()) {
+            *self.sent_objects.entry(transfer.receiver()).or_default() += transfer.sent_objects();
+            let confirmed = self.confirmed_epochs.entry(transfer.receiver()).or_default();
+            *confirmed = transfer.phase().since.max(*confirmed);
+            self.look_at = Some(env.now.mono);
+
+            let Some(receivers) = self.duties.get_mut(&transfer.phase()) else { continue };
+            receivers.retain(|node| *node != transfer.receiver());
+            if receivers.is_empty() {
+                self.unreported.push(transfer.phase());
+            }
+        }
+
+        if self.look_at.is_some() && !self.has_open_duties() {
+            self.look_at = None;
+            self.sent_layouts.clear();
+            self.confirmed_epochs.clear();
+            let sent = core::mem::take(&mut self.sent_objects);
+            for (to, objects) in sent.into_iter().filter(|(_, objects)| *objects > 0) {
                 env.out.event(EventKind::HandedOff { to, objects });
             }
         }
     }
 
-    /// Fills the current batch with the objects from `next_store_key` on, for the new owners that may lack them.
-    fn prepare_objects(&mut self, env: &mut Env<'_>, replica: &Replica, next_store_key: Vec<u8>) {
-        // `step_size` lowers each limit if this batch has had to wait for the disk many times.
-        let objects_max = self.waits.step_size(env.settings.limit(BATCH_OBJECTS));
-        let scan_budget = self.waits.step_size(env.settings.limit(PASSED_MAX));
-        // Stop exactly after the last partition. A damaged range of the store may reach further, and since nothing
-        // repairs keys outside the partitions, a scan that went there would fail for ever.
-        let end = object_key(PartitionId(env.layout.ring.partitions()), &[]);
+    /// Whether a transfer waits for the answer with this id.
+    pub(super) fn awaits(&self, correlation: CorrelationId) -> bool {
+        self.transfers.iter().any(|transfer| transfer.awaits(correlation))
+    }
 
-        let read = env.store.attempt(&mut self.waits, &*env.disk, |store, disk| {
-            let scan = store.scan(&next_store_key, Some(&end), Direction::Forward);
-            let objects = Objects::new(scan, OnDamage::Fail);
-            let receivers_of = |partition| receivers(env.layout, replica.id(), partition);
-            NextObjects::read(objects, disk, objects_max, scan_budget, receivers_of)
-        });
-        let NextObjects { by_receiver, bytes, depends_on, next } = match read {
-            Poll::Ready(Ok(read)) => read,
-            Poll::Pending => {
-                self.next_store_key = Some(next_store_key);
-                return;
+    /// Passes the answer of a receiver to its transfer.
+    pub(super) fn on_answer(
+        &mut self,
+        env: &mut Env<'_>,
+        replica: &Replica,
+        from: NodeId,
+        correlation: CorrelationId,
+        answer: Answer,
+    ) {
+        let to_receiver = self.transfers.iter_mut().filter(|transfer| transfer.receiver() == from);
+        for transfer in to_receiver {
+            if transfer.awaits(correlation) {
+                transfer.on_answer(env, replica, &answer);
+            } else if transfer.has_objects_to_send() {
+                // The link may be free for them now.
+                transfer.continue_at(env.now.mono);
             }
-            Poll::Ready(Err(damage)) => {
-                // Objects may be missing from here on. The hand-off continues when they can be read again.
-                env.out.read_fault(&damage);
-                self.next_store_key = Some(next_store_key);
-                self.batch.read_failed = true;
-                return;
-            }
-        };
-
-        self.throttle.record(bytes, env.now.mono, env.settings.get(Setting::MoveBytesPerSecond));
-        self.batch.bytes = bytes;
-        self.depends_on = self.depends_on.max(depends_on);
-        self.next_store_key = next;
-
-        for (owner, objects) in by_receiver {
-            let message = EventualMessage::HandOff {
-                correlation: self.batch.correlation,
-                epoch: self.stage_epoch,
-                objects,
-            };
-            self.batch.awaited.insert(owner, message);
         }
     }
 
-    /// Fills the current batch with the next partition clock, and the next page of that partition's keys.
-    fn prepare_clock(&mut self, env: &mut Env<'_>, replica: &Replica) {
-        let Some(UnsentClock { partition, seen, next_key }) = self.unsent_clocks.pop() else {
-            return;
-        };
-        let receivers = receivers(env.layout, replica.id(), partition);
-        // A node that loses objects discards its clock, so the present clock may not include the one from the start of
-        // the stage. That one must not be sent then: the lost objects would look deleted.
-        if receivers.is_empty() || !replica.full_clock(partition).includes(&seen) {
-            return;
-        }
-
-        let covered = Covered::all_from(next_key);
-        let limit = self.waits.step_size(env.settings.limit(BATCH_OBJECTS));
-        let page = replica.read_range(env, partition, &covered, limit, &mut self.waits);
-        let read_failed = matches!(page, Poll::Ready(None));
-        let Poll::Ready(Some(Page { objects, next: end })) = page else {
-            // The read waits for the disk, or has failed. Either way, it is tried again.
-            self.unsent_clocks.push(UnsentClock { partition, seen, next_key: covered.start });
-            self.batch.read_failed = read_failed;
-            return;
-        };
-
-        // If the partition has more keys, the same clock is sent again with the next page.
-        if let Some(next_key) = end.clone() {
-            self.unsent_clocks.push(UnsentClock { partition, seen: seen.clone(), next_key });
-        }
-
-        // The list may show any write so far, so the whole log must be durable before it leaves.
-        self.depends_on = env.store.end();
-        // An outline is the versions of an object, without its values.
-        let objects = objects.into_iter().map(|(key, object)| (key, object.outline())).collect();
-        let covers = Some(Covered { end, ..covered });
-        let versions =
-            Versions { correlation: self.batch.correlation, partition, seen, objects, covers };
-        let message = EventualMessage::HandOffClock { epoch: self.stage_epoch, versions };
-        self.batch.awaited.extend(receivers.into_iter().map(|owner| (owner, message.clone())));
-    }
-
-    /// Sends the current batch to the owners that have not confirmed it, and plans the next attempt.
-    fn send_batch(&mut self, env: &mut Env<'_>) {
-        self.next_send_at = env.now.mono + self.batch.wait_after_sending();
-
-        for (&node, message) in &self.batch.awaited {
-            if !self.confirmed_objects.contains_key(&node) {
-                // The node has confirmed nothing yet. It accepts nothing until it knows of the move, so send the
-                // layout.
-                let layout = ClusterMessage::Adopt(Box::new(env.layout.clone()));
-                env.out.send(node, None, LogPosition::START, layout);
-            }
-            env.out.send(node, None, self.depends_on, message.clone());
+    /// Repeats the requests that may have been lost with the previous link to a receiver.
+    pub(super) fn on_link_up(&mut self, now: Mono, peer: NodeId) {
+        for transfer in self.transfers.iter_mut().filter(|transfer| transfer.receiver() == peer) {
+            transfer.continue_at(now);
         }
     }
 }
 
-/// Whether there is a clock to hand over. A clock with only this node's own writes counts, too: without it, the new
-/// owners could never remove the tombstones that name those writes.
-fn has_clock(replica: &Replica, partition: PartitionId) -> bool {
-    !replica.full_clock(partition).is_empty()
+/// Whether this node has started on a folder that another old owner of a partition has yet to check. If the folder has
+/// gone back in time, it lacks writes that the receivers must get.
+fn may_lack_needed_writes(env: &Env<'_>, me: NodeId, partition: PartitionId) -> bool {
+    let Some(start) = env.unchecked else { return false };
+    let old_owners = env.layout.old_owners(partition).unwrap_or_default();
+    let is_unchecked = old_owners.into_iter().any(|owner| start.awaits(owner));
+    is_unchecked && !env.layout.can_move_without(me, partition)
 }
 
-/// The nodes that get this node's copy of a partition: all other owners, or nobody if nothing changes for the
-/// partition.
-fn receivers(layout: &Layout, me: NodeId, partition: PartitionId) -> Vec<NodeId> {
-    let mut owners = layout.owners(partition);
-
-    // Nothing changes if the partition keeps its owners, this node is one of them, and the partition is complete.
-    // It is incomplete if most of its owners are gone, or have lost their data and are being filled again.
-    let is_in_place = layout.old_owners(partition).is_none()
-        && owners.contains(&me)
-        && !layout.may_lack_keys(partition);
-    if is_in_place {
-        return Vec::new();
-    }
-    owners.retain(|owner| *owner != me);
-    owners
-}
-
-/// Whether the stage of a move that began in this epoch is still in progress. The callers take the epoch from a message
-/// of a hand-off, which is only sent in the copying stage, so the kind of stage needs no check.
-pub(super) fn is_copying_since(layout: &Layout, epoch: Epoch) -> bool {
-    layout.moving.as_ref().is_some_and(|moving| moving.since == epoch)
+/// Whether another old owner comes first among the senders of a partition, and can be reached. This node then waits, so
+/// that the receivers do not get the same objects twice.
+fn follows_other_sender(env: &Env<'_>, me: NodeId, partition: PartitionId) -> bool {
+    let Some(moving) = env.layout.partition_move(partition) else { return false };
+    let old_owners = env.layout.old_owners(partition).unwrap_or_default();
+    let mut earlier = moving.senders.iter().take_while(|sender| **sender != me);
+    earlier.any(|sender| old_owners.contains(sender) && env.peers.can_reach(*sender))
 }

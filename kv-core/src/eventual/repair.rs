@@ -79,14 +79,14 @@ impl Repairs {
 
     /// Does the work that is due. The coordinator is needed because it keeps the hints, and carries out deletes.
     ///
-    /// `is_handing_off` says whether this node is still sending partitions to their new owners. That *hand-off* follows
-    /// a change of the layout, and is not the same as hinted handoff.
+    /// `being_sent` lists the partitions that this node is sending to their new owners. That *hand-off* follows a
+    /// change of the layout, and is not the same as hinted handoff.
     pub(super) fn on_timer(
         &mut self,
         env: &mut Env<'_>,
         replica: &mut Replica,
         coordinator: &mut Coordinator,
-        is_handing_off: bool,
+        being_sent: &[PartitionId],
     ) {
         let now = env.now.mono;
         coordinator.hints.give_up_if_late(now);
@@ -94,7 +94,7 @@ impl Repairs {
 
         let is_round_due = self.schedule.take_due_round(now, round_interval(env));
         if is_round_due {
-            self.run_round(env, replica, &mut coordinator.hints, is_handing_off);
+            self.run_round(env, replica, &mut coordinator.hints, being_sent);
         }
 
         // A difference may be only a write that is still on its way. So the copies are compared a second time, a little
@@ -103,7 +103,7 @@ impl Repairs {
 
         let is_step_due = self.schedule.take_due_step(now);
         if is_step_due {
-            self.run_step(env, replica, coordinator, is_handing_off);
+            self.run_step(env, replica, coordinator, being_sent);
         }
         self.plan_step_if_needed(env, replica, &coordinator.hints);
     }
@@ -114,7 +114,7 @@ impl Repairs {
         env: &mut Env<'_>,
         replica: &mut Replica,
         hints: &mut Hints,
-        is_handing_off: bool,
+        being_sent: &[PartitionId],
     ) {
         replica.recheck_damaged_partitions(env.store);
         hints.queue_unowned_partitions(env, replica);
@@ -130,7 +130,7 @@ impl Repairs {
         if self.next_tombstone.is_none() {
             self.next_tombstone = Some(Position::default());
         }
-        self.continue_tombstone_pass(env, replica, is_handing_off);
+        self.continue_tombstone_pass(env, replica, being_sent);
 
         self.census.on_round(env, replica);
         self.comparisons.compare_with_next_member(env, replica);
@@ -142,7 +142,7 @@ impl Repairs {
         env: &mut Env<'_>,
         replica: &mut Replica,
         coordinator: &mut Coordinator,
-        is_handing_off: bool,
+        being_sent: &[PartitionId],
     ) {
         // Building a Merkle tree reads a whole partition, so this is where damage is found.
         replica.build_trees(env, &mut |damaged| self.recoveries.add(damaged));
@@ -157,7 +157,7 @@ impl Repairs {
             let may_be_more = delete_expired(env, replica, coordinator, &mut self.expiry_waits);
             self.is_deleting_expired = may_be_more;
         }
-        self.continue_tombstone_pass(env, replica, is_handing_off);
+        self.continue_tombstone_pass(env, replica, being_sent);
     }
 
     // Messages, links and layouts
@@ -316,21 +316,16 @@ impl Repairs {
         }
     }
 
-    /// Examines the next few tombstones, if a pass is in progress. During a hand-off, this ends the pass instead.
+    /// Examines the next few tombstones, if a pass is in progress.
     fn continue_tombstone_pass(
         &mut self,
         env: &mut Env<'_>,
         replica: &mut Replica,
-        is_handing_off: bool,
+        being_sent: &[PartitionId],
     ) {
         let Some(start) = self.next_tombstone.take() else { return };
-
-        // New owners get this node's partition clocks as they were when the hand-off began. Those clocks may not cover
-        // later deletes, so the new owners need the tombstones.
-        if !is_handing_off {
-            self.next_tombstone =
-                remove_tombstones(env, replica, &start, &mut self.tombstone_waits);
-        }
+        self.next_tombstone =
+            remove_tombstones(env, replica, &start, being_sent, &mut self.tombstone_waits);
     }
 }
 

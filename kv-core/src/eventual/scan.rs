@@ -5,6 +5,9 @@
 //! answers with a *part*: some objects, and where it stopped. Once enough owners of every partition have answered, the
 //! node merges their copies as a read does, up to the position that all parts have reached.
 //!
+//! Usually, only one owner of each partition sends the values, and the others send just their versions. If another
+//! owner knows a value that this one lacks, or this one is late, the rest of the page asks all owners for values.
+//!
 //! A page ends with a key, which need not exist. The client's next request continues after that key, so nothing has to
 //! be kept between two pages. Pages are therefore not a snapshot, and scans repair nothing.
 //!
@@ -38,8 +41,11 @@ use crate::model::request::eventual::{EventualReply, Record, ScanRequest};
 use crate::model::request::{Coverage, KEY_BYTES, ReplyLimit};
 use crate::model::ring::Ring;
 use crate::model::ring::layout::Layout;
+use crate::model::ring::moves::Move;
+use crate::model::ring::quorums::{Need, Needs};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono, Wall};
+use crate::model::timers::earliest;
 use crate::model::version::{Clock, Object};
 use crate::primitives::hash;
 use crate::requests::{Answer, InFlight, OpenRequest, Origin, rules};
@@ -51,9 +57,19 @@ const SCANS_MAX: usize = 100;
 /// The maximum number of records in a page.
 const PAGE_RECORDS_MAX: u32 = 10_000;
 
-/// How many partitions the first round of a page covers. It is few, so that a page of a large keyspace reads little
-/// more than it returns.
+/// How many partitions the first round of a page covers, unless one is likely to fill it. It is few, so that a page of
+/// a large keyspace asks few nodes.
 const FIRST_ROUND_PARTITIONS: u16 = 4;
+
+/// A round asks for one object more than the page lacks, and one more for this many, because some may have expired or
+/// be deleted at other owners.
+const RECORDS_PER_SPARE_OBJECT: u32 = 16;
+
+/// Once a round has found too few records among its objects, further rounds ask for at least this many.
+const OBJECTS_AFTER_SHORT_ROUND: u32 = 100;
+
+/// Once enough owners have answered, a round waits for its values as long again as it has taken, and this much more.
+const WAIT_FOR_VALUES: Micros = Micros::from_millis(20);
 
 /// Each further round covers this many times as many partitions.
 const PARTITIONS_GROWTH: u16 = 4;
@@ -89,6 +105,10 @@ struct Scan {
     repeatable_until: Mono,
     /// What the current round asks for.
     range: ScanRange,
+    round_began: Mono,
+    values_from: ValuesFrom,
+    /// When to repeat the round, if it has enough answers by now, but lacks one with values.
+    values_due: Option<Mono>,
     /// The members that were reachable when the round began, except those that cannot read their part.
     available: BTreeSet<NodeId>,
     /// A member that could not read its part of this range, to be named if the scan times out. Cleared when that member
@@ -113,17 +133,26 @@ struct Scan {
     waits: Waits,
 }
 
-/// The *readers* of a partition: the nodes whose copies count in it.
-struct Readers {
-    nodes: Vec<NodeId>,
-    /// How many of the nodes must answer.
-    needed: usize,
+/// The readers that send values, if the client wants any.
+#[derive(Clone, Debug)]
+enum ValuesFrom {
+    /// One for each partition of the round.
+    Only(BTreeSet<NodeId>),
+    All,
 }
 
-impl Readers {
-    fn count(&self, is_counted: impl Fn(&NodeId) -> bool) -> usize {
-        self.nodes.iter().filter(|node| is_counted(node)).count()
+impl ValuesFrom {
+    fn includes(&self, node: NodeId) -> bool {
+        match self {
+            Self::Only(nodes) => nodes.contains(&node),
+            Self::All => true,
+        }
     }
+}
+
+/// How many of the members that a need names are counted.
+fn count(need: &Need<NodeId>, is_counted: impl Fn(&NodeId) -> bool) -> u64 {
+    need.members.iter().filter(|node| is_counted(node)).count() as u64
 }
 
 impl OpenRequest for Scan {
@@ -142,26 +171,61 @@ impl OpenRequest for Scan {
 
 impl Scan {
     fn next_deadline(&self) -> Mono {
-        self.next_round_at.map_or(self.deadline, |at| at.min(self.deadline))
+        let next_round = earliest(self.next_round_at, self.values_due);
+        next_round.map_or(self.deadline, |at| at.min(self.deadline))
     }
 
-    /// Whose answers count for a partition, and how many of them this scan needs.
-    fn readers(&self, layout: &Layout, me: NodeId, partition: u16) -> Readers {
-        if self.request.local {
-            return Readers { nodes: [me].into(), needed: 1 };
-        }
+    /// Whose answers count for a partition, and how many of them this scan needs. These nodes are its *readers*.
+    fn needs(
+        &self,
+        layout: &Layout,
+        me: NodeId,
+        partition: u16,
+    ) -> impl Iterator<Item = Need<NodeId>> + use<> {
+        let all_of = |members: Vec<NodeId>| {
+            let of_readers = Need { answers: members.len() as u64, members };
+            Needs { of_readers, of_others: None }
+        };
+        let mut counted = layout.counted_owners(PartitionId(partition));
 
-        let mut nodes = layout.readers(PartitionId(partition));
-        match self.request.coverage {
-            Coverage::Usual => {
-                let quorum = layout.answers_needed_for_read(self.read_quorum, self.write_quorum);
-                let needed = quorum.min(nodes.len() as u64) as usize;
-                return Readers { nodes, needed };
+        let needs = match self.request.coverage {
+            _ if self.request.local => all_of([me].into()),
+            Coverage::Usual => counted.for_read(self.read_quorum, self.write_quorum),
+            Coverage::Complete => all_of(layout.members.keys().copied().collect()),
+            Coverage::Reachable => {
+                counted.readers.retain(|node| self.available.contains(node));
+                all_of(counted.readers)
             }
-            Coverage::Complete => nodes = layout.members.keys().copied().collect(),
-            Coverage::Reachable => nodes.retain(|node| self.available.contains(node)),
+        };
+        needs.each()
+    }
+
+    /// Chooses one reader of each partition to send the values: this node if possible, and as few others as possible.
+    fn choose_senders_of_values(&mut self, env: &Env<'_>, me: NodeId) {
+        let partitions = self.partitions();
+        let ValuesFrom::Only(senders) = &mut self.values_from else { return };
+        senders.clear();
+        for partition in partitions {
+            let readers = env.layout.readers(PartitionId(partition));
+            let reachable = readers.into_iter().filter(|node| env.peers.can_reach(*node));
+            // The lowest rank wins, and `false` sorts first.
+            let rank =
+                |node: &NodeId| (!senders.contains(node), !env.peers.prefers(*node), *node != me);
+            let best = reachable.min_by_key(rank);
+            senders.extend(best);
         }
-        Readers { needed: nodes.len(), nodes }
+    }
+
+    /// What a node is asked for in this round.
+    fn range_for(&self, node: NodeId) -> ScanRange {
+        let values = self.range.values && self.values_from.includes(node);
+        ScanRange { values, ..self.range.clone() }
+    }
+
+    /// Whether a reader that was chosen to send values has yet to answer.
+    fn awaits_values(&self) -> bool {
+        let ValuesFrom::Only(senders) = &self.values_from else { return false };
+        !senders.iter().all(|node| self.answers.contains_key(node))
     }
 
     /// Whether each partition of the round has enough readers for which `is_counted` holds.
@@ -171,10 +235,8 @@ impl Scan {
         me: NodeId,
         is_counted: impl Fn(&NodeId) -> bool,
     ) -> bool {
-        self.partitions().all(|partition| {
-            let readers = self.readers(layout, me, partition);
-            readers.count(&is_counted) >= readers.needed
-        })
+        let mut needs = self.partitions().flat_map(|partition| self.needs(layout, me, partition));
+        needs.all(|need| count(&need, &is_counted) >= need.answers)
     }
 
     /// For a complete scan, the error that names the first member for which `is_missing` is true. `None` if there is no
@@ -268,15 +330,26 @@ impl Scan {
                 return position;
             }
 
-            let mut readers = self.readers(layout, me, position.partition.0).nodes;
+            let needs = self.needs(layout, me, position.partition.0);
+            let mut readers: Vec<NodeId> = needs.flat_map(|need| need.members).collect();
             readers.retain(|node| self.answers.contains_key(node));
+            // Of equal siblings, a merge keeps the first. So the copies with values come first.
+            readers.sort_by_key(|node| (!self.values_from.includes(*node), *node));
+            readers.dedup();
             let copies = readers.iter().map(|node| ReplicaCopy {
                 object: objects.remove(node),
                 seen: clocks.get(&(position.partition, *node)).cloned().unwrap_or_default(),
             });
             let copies: Vec<ReplicaCopy> = copies.collect();
-            let record = record_of(position.key, &merge_all(copies.iter()), now);
+            let merged = merge_all(copies.iter());
 
+            let with_values = readers.iter().take_while(|node| self.values_from.includes(**node));
+            if !has_all_values(&merged, &copies[..with_values.count()]) {
+                self.values_from = ValuesFrom::All;
+                return position;
+            }
+
+            let record = record_of(position.key, &merged, now);
             self.last_examined = Some(record.key.clone());
             if !record.values.is_empty() {
                 self.bytes += value_bytes(&record);
@@ -315,6 +388,9 @@ impl Scan {
             previous_count.saturating_mul(PARTITIONS_GROWTH)
         };
 
+        let wanted = objects_for(self.request.limit - self.records.len() as u32);
+        self.range.limit =
+            if has_finished_range { wanted } else { wanted.max(OBJECTS_AFTER_SHORT_ROUND) };
         self.range.end = next.partition.0.saturating_add(partitions);
         self.range.start = next;
     }
@@ -396,15 +472,20 @@ impl Scans {
             after.max(Position { partition: PartitionId(first_partition), key: Bytes::new() });
 
         let range = ScanRange {
-            end: start.partition.0.saturating_add(FIRST_ROUND_PARTITIONS),
+            end: start.partition.0.saturating_add(first_round_partitions(replica, &request)),
             start,
             prefix: request.prefix.clone(),
-            limit: request.limit,
+            limit: objects_for(request.limit),
             values: request.values,
             salvages: false,
             unowned: false,
             reply_limit: Some(reply_limit),
         };
+
+        // The other kinds of scan have no answers to spare, or are meant for clusters with faults.
+        let is_usual = request.values && request.coverage == Coverage::Usual && !request.local;
+        let values_from =
+            if is_usual { ValuesFrom::Only(BTreeSet::new()) } else { ValuesFrom::All };
 
         let timeout = rules::timeout(request.timeout, env.settings);
         let scan = Scan {
@@ -415,6 +496,9 @@ impl Scans {
             repeatable_until: env.now.mono + Micros(timeout.0 / REPEATABLE_TIME_DIVISOR),
             request,
             range,
+            round_began: env.now.mono,
+            values_from,
+            values_due: None,
             available: BTreeSet::new(),
             damaged_member: None,
             answers: BTreeMap::new(),
@@ -450,6 +534,11 @@ impl Scans {
         scan.range.end = scan.range.end.min(scan.end_partition(&env.layout.ring));
         scan.answers.clear();
         scan.next_round_at = None;
+        scan.round_began = env.now.mono;
+        if scan.values_due.take().is_some() {
+            scan.values_from = ValuesFrom::All;
+        }
+        scan.choose_senders_of_values(env, replica.id());
         scan.waits = Waits::default();
         scan.available = env.peers.reachable().clone();
         // A complete scan asks first for what the members do not own.
@@ -470,24 +559,25 @@ impl Scans {
 
         let mut nodes = BTreeSet::new();
         for partition in scan.partitions() {
-            let readers = scan.readers(env.layout, replica.id(), partition);
-            let reachable = readers.count(|node| env.peers.reachable().contains(node));
-            if reachable < readers.needed {
-                let cause = Unavailable::ScanQuorum {
-                    reachable: reachable as u32,
-                    replicas: readers.nodes.len() as u32,
-                    needed: readers.needed as u32,
-                };
-                return end_early(env, scan, cause.into());
+            for need in scan.needs(env.layout, replica.id(), partition) {
+                let reachable = count(&need, |node| env.peers.can_reach(*node));
+                if reachable < need.answers {
+                    let cause = Unavailable::ScanQuorum {
+                        reachable: reachable as u32,
+                        replicas: need.members.len() as u32,
+                        needed: need.answers as u32,
+                    };
+                    return end_early(env, scan, cause.into());
+                }
+                nodes.extend(need.members);
             }
-            nodes.extend(readers.nodes);
         }
 
         // Answers to earlier rounds must not count, so each round has a correlation id of its own.
         let correlation = replica.new_correlation();
         let asks_me = nodes.remove(&replica.id());
         for node in nodes {
-            ask(env, node, correlation, &scan.range);
+            ask(env, node, correlation, scan.range_for(node));
         }
 
         if asks_me {
@@ -507,7 +597,8 @@ impl Scans {
     ) {
         // A local scan lists all that this node holds. Otherwise, `range.unowned` selects owned or unowned partitions.
         let wanted = if scan.request.local { Partitions::All } else { Partitions::ByOwnership };
-        match replica.poll_part(env, &scan.range, wanted, &mut scan.waits) {
+        let range = scan.range_for(replica.id());
+        match replica.poll_part(env, &range, wanted, &mut scan.waits) {
             Poll::Pending => {}
             Poll::Ready(Ok((part, at))) => {
                 if let Some(reply_limit) = scan.range.reply_limit
@@ -594,6 +685,13 @@ impl Scans {
             return;
         }
 
+        if scan.awaits_values() {
+            let taken = env.now.mono - scan.round_began;
+            scan.values_due.get_or_insert(env.now.mono + taken + WAIT_FOR_VALUES);
+            return;
+        }
+        scan.values_due = None;
+
         if let Some(scan) = self.open.remove(&correlation) {
             self.end_round(env, replica, correlation, scan);
         }
@@ -665,13 +763,12 @@ impl Scans {
     /// so far stay valid.
     pub(super) fn follow_layout(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
         let Layout { cluster, members, ring_epoch, replicas, moving, .. } = env.layout;
-        let placement_hash = hash::of_value(&(
-            cluster,
-            members,
-            ring_epoch,
-            replicas,
-            moving.as_ref().map(|moving| moving.since),
-        ));
+        let stage = moving.as_ref().map(|moving| moving.since);
+        let moving_partitions = moving.iter().flat_map(Move::partitions);
+        let phases =
+            Vec::from_iter(moving_partitions.map(|(partition, moving)| (partition, moving.since)));
+        let placement_hash =
+            hash::of_value(&(cluster, members, ring_epoch, replicas, stage, phases));
         if self.placement_hash == placement_hash {
             // The others may have refused the requests that were sent under the earlier layout.
             for &node in members.keys() {
@@ -705,7 +802,7 @@ impl Scans {
         for (correlation, scan) in self.open.iter() {
             let awaits_others = scan.awaits_answers() && !scan.request.local;
             if awaits_others && !scan.answers.contains_key(&node) {
-                ask(env, node, correlation, &scan.range);
+                ask(env, node, correlation, scan.range_for(node));
             }
         }
     }
@@ -720,8 +817,28 @@ impl Scans {
     }
 }
 
-fn ask(env: &mut Env<'_>, node: NodeId, correlation: CorrelationId, range: &ScanRange) {
-    let request = Scanning::Scan { correlation, epoch: env.layout.epoch, range: range.clone() };
+/// How many objects to ask each reader for, if a page lacks this many records.
+fn objects_for(records: u32) -> u32 {
+    records + 1 + records / RECORDS_PER_SPARE_OBJECT
+}
+
+/// How many partitions the first round of a page covers. Keys spread evenly, so any partition of this node shows
+/// whether one is likely to be enough. Nothing is known about the keys with a prefix.
+fn first_round_partitions(replica: &Replica, request: &ScanRequest) -> u16 {
+    let mut sizes = replica.trees().iter().map(|(_, tree)| tree.live_keys());
+    let keys_per_partition = sizes.find(|keys| *keys > 0).unwrap_or(0);
+    let is_one_enough = request.prefix.is_empty() && u64::from(request.limit) < keys_per_partition;
+    if is_one_enough { 1 } else { FIRST_ROUND_PARTITIONS }
+}
+
+/// Whether each value of a merged object is in one of the copies that came with their values.
+fn has_all_values(merged: &Object, with_values: &[ReplicaCopy]) -> bool {
+    let known = || with_values.iter().flat_map(|copy| &copy.object).flat_map(Object::live);
+    merged.live().all(|dot| known().any(|other| other == dot))
+}
+
+fn ask(env: &mut Env<'_>, node: NodeId, correlation: CorrelationId, range: ScanRange) {
+    let request = Scanning::Scan { correlation, epoch: env.layout.epoch, range };
     let message = EventualMessage::Scanning(request);
     env.out.send(node, None, LogPosition::START, message);
 }

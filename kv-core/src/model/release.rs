@@ -21,10 +21,14 @@ impl ClusterVersion {
     /// Lets a session of `strong` remember a digest of each request, and answers of any size. Also lets a shard end an
     /// old session to make room for a new one.
     pub const CHECKED_SESSIONS: Self = Self(5);
+    /// Lets a replica of `causal` copy its new partitions from one source, and only their keys from the others.
+    pub const COPIES_WITH_KEYS: Self = Self(5);
     /// Lets a shard of `strong` store a large value apart from the record of its key.
     pub const LARGE_VALUES: Self = Self(5);
     /// Lets the event ids of `strong` and the cursors of backups name their cluster.
     pub const MARKED_POSITIONS: Self = Self(5);
+    /// Lets each partition of `eventual` move by itself, and its sender compare Merkle trees with the receiver.
+    pub const PARTITION_MOVES: Self = Self(5);
     /// The oldest version that this release supports.
     pub const OLDEST: Self = Self(4);
     /// The newest version that this release supports. New clusters begin with it.

@@ -12,12 +12,15 @@
 //! change of the members, `claims` divides the partitions again, and moves as few as it can. Then `balancing` swaps
 //! claims if some member would store too much or too little.
 //!
-//! [`layout`] describes a whole cluster, including a move in progress. [`sharding`] places the keys of `causal`.
+//! [`layout`] describes a whole cluster, and [`moves`] the partitions that are on their way to new owners. [`quorums`]
+//! says how many owners a request needs. [`sharding`] places the keys of `causal`.
 
 mod balancing;
 mod claims;
 pub mod layout;
+pub mod moves;
 mod placement;
+pub mod quorums;
 mod released_order;
 pub mod sharding;
 pub(crate) mod shares;
@@ -123,6 +126,11 @@ impl Ring {
     #[must_use]
     pub fn claimant(&self, partition: PartitionId) -> Option<NodeId> {
         self.claimants.get(usize::from(partition.0)).copied()
+    }
+
+    /// Whether a node claims any partition.
+    fn has_claim(&self, node: NodeId) -> bool {
+        self.claimants.contains(&node)
     }
 
     /// The owners of a partition: the first `replicas` distinct claimants from it on, wrapping around.

@@ -128,11 +128,11 @@ pub struct ClusterStatus {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
 pub struct MoveStatus {
-    /// `copy` while members hand over their keys, then `switch` while reads change to the new owners.
+    /// `copy` while new owners are getting their keys, then `switch` while the last ones begin to count.
     pub stage: String,
-    /// The number of members that have finished this stage.
+    /// The number of partitions that are in place. Before cluster version 5, the members that have finished this stage.
     pub done: u64,
-    /// The number of members that must finish it.
+    /// The number of all partitions, or before cluster version 5 of all members.
     pub of: u64,
 }
 

@@ -12,7 +12,7 @@ use alloc::format;
 
 use thiserror::Error;
 
-use super::{Node, NodeView};
+use super::{Node, NodeView, refilling};
 use crate::cluster::Cluster;
 use crate::model::error::Code;
 use crate::model::id::{GroupId, NodeId, ShardId};
@@ -111,7 +111,7 @@ pub(super) fn check(node: &Node) -> Result<(), NotReady> {
     let layout = check_membership(&node.cluster)?;
     check_condition(node)?;
     check_links(node, layout)?;
-    if node.is_refilling {
+    if node.is_refilling && !refilling::waits_only_for_absent_members(node) {
         return Err(NotReady::Refilling);
     }
     if let Some(member) = too_far_member(node, layout) {

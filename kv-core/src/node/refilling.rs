@@ -1,12 +1,14 @@
 //! Tells whether this node is *refilling*: it has lost data, has joined its cluster again under a new identity
 //! (*incarnation*), and is still getting back its copies of the data and its votes in the Raft groups.
 //!
-//! A refilling node is not ready for clients. The node brings its flag up to date at its start, and in each review.
+//! A refilling node is not ready for clients, unless all that it still lacks must come from members that are down. The
+//! node brings its flag up to date at its start, and in each review.
 
 use super::{METADATA, Node};
-use crate::model::id::Replica;
+use crate::model::id::{NodeId, Replica};
 use crate::model::message::raft::Membership;
 use crate::model::ring::layout::Layout;
+use crate::model::ring::moves::{Move, Stage};
 use crate::raft::Group;
 use crate::raft::groups::Groups;
 
@@ -20,6 +22,27 @@ pub(super) fn is_refilling(node: &Node) -> bool {
     layout.is_refilling(me.node)
         || node.groups.iter().any(|group| has_former_incarnation_as_voter(group, me))
         || (was_refilling && lacks_copy(me, layout, &node.groups))
+}
+
+/// Whether a refilling node can get no further until a member that is down returns. It then serves as well as any other
+/// node, because its remaining partitions do not count yet.
+pub(super) fn waits_only_for_absent_members(node: &Node) -> bool {
+    let me = node.cluster.hello().replica();
+    let Some(layout) = node.cluster.layout_as_member() else { return false };
+    let is_down = |member: &NodeId| *member != me.node && !node.peers.gossip().is_trusted(*member);
+    // Before cluster version 5, no partition counts until the whole move has ended.
+    let Some(Move { stage: Stage::ByPartition(partitions), .. }) = &layout.moving else {
+        return false;
+    };
+
+    let mut lacking = partitions.iter().filter(|(partition, _)| {
+        layout.owners(**partition).contains(&me.node)
+            && !layout.readers(**partition).contains(&me.node)
+    });
+    layout.members.keys().any(is_down)
+        && lacking.all(|(_, moving)| moving.senders.iter().any(is_down))
+        && !node.groups.iter().any(|group| has_former_incarnation_as_voter(group, me))
+        && !lacks_copy(me, layout, &node.groups)
 }
 
 fn has_former_incarnation_as_voter(group: &Group, me: Replica) -> bool {

@@ -12,7 +12,8 @@ use super::describe_entries::{describe_key, describe_last_key};
 use super::{NodeView, PeerView};
 use crate::eventual::RepairView;
 use crate::model::id::{FileId, LogPosition, NodeId, PartitionId, Replica, ShardId};
-use crate::model::ring::layout::{Layout, Stage};
+use crate::model::ring::layout::Layout;
+use crate::model::ring::moves::{Move, MovePhase, Stage};
 use crate::model::status::{
     CausalStatus, ClusterStatus, GroupStatus, LevelStatus, LogOffset, MoveStatus, NodeIdentity,
     NodeStatus, PeerStatus, Quotient, RepairStatus, ReplicaStatus, SegmentStatus, SettingsStatus,
@@ -144,17 +145,26 @@ fn cluster(layout: &Layout, me: NodeId) -> ClusterStatus {
         partitions,
         shards: layout.shards.len() as u64,
         claimed_partitions: (0..partitions).filter(is_claimed).count() as u64,
-        moving: layout.moving.as_ref().map(|moving| MoveStatus {
-            stage: String::from(match moving.stage {
-                Stage::Copy => "copy",
-                Stage::Switch => "switch",
-            }),
-            done: moving.done.len() as u64,
-            of: members,
-        }),
+        moving: layout.moving.as_ref().map(|moving| move_status(moving, members, partitions)),
         moving_shards: layout.shards.iter().filter(|shard| !shard.settled).count() as u64,
         leaving: layout.leaving().map(|node| layout.name_of(node)).collect(),
         progress: layout.progress(),
+    }
+}
+
+fn move_status(moving: &Move, members: u64, partitions: impl Into<u64>) -> MoveStatus {
+    let status = |stage: &str, done, of| MoveStatus { stage: String::from(stage), done, of };
+    let reported = moving.done.len() as u64;
+    match &moving.stage {
+        Stage::Copy => status("copy", reported, members),
+        Stage::Switch => status("switch", reported, members),
+        Stage::ByPartition(on_their_way) => {
+            let partitions = partitions.into();
+            let is_learning =
+                on_their_way.values().any(|moving| moving.phase == MovePhase::Learning);
+            let stage = if is_learning { "copy" } else { "switch" };
+            status(stage, partitions - on_their_way.len() as u64, partitions)
+        }
     }
 }
 

@@ -214,7 +214,8 @@ impl FolderChecks {
         if self.members_yet_to_check.is_empty() {
             return None;
         }
-        Some(UncheckedStart { id: self.record.start_id()?, witnesses: &self.witnesses })
+        let id = self.record.start_id()?;
+        Some(UncheckedStart { id, witnesses: &self.witnesses, awaited: &self.members_yet_to_check })
     }
 
     /// Whether a request must wait for checks. All do while the node starts. Later, only the request to add a node

@@ -150,7 +150,11 @@ impl Work {
             Message::Export(message) => matches!(message, ExportMessage::Read { .. }),
             Message::Causal(message) => matches!(
                 message,
-                CausalMessage::Copy { .. } | CausalMessage::Page { .. } | CausalMessage::Updates(_)
+                CausalMessage::Copy { .. }
+                    | CausalMessage::CopyWithKeys { .. }
+                    | CausalMessage::Page { .. }
+                    | CausalMessage::PageWithKeys { .. }
+                    | CausalMessage::Updates(_)
             ),
             Message::Eventual(EventualMessage::AntiEntropy(AntiEntropy::Versions(versions))) => {
                 // Such a message stands for a whole range of keys, including those that it does not list.

@@ -1,15 +1,19 @@
 //! Requests of clients and operators, what their answers say, and the messages that they cause.
 
+use std::cell::Cell;
+use std::rc::Rc;
+
 use bytes::Bytes;
 use kv_core::model::causality::CausalContext;
 use kv_core::model::message::eventual::EventualMessage;
 use kv_core::model::message::raft::RaftMessage;
-use kv_core::model::message::{Envelope, Message};
+use kv_core::model::message::{Envelope, Lane, Message};
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::causal::{Access, CausalRequest};
 use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, QuorumOptions};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::settings::Setting;
+use kv_core::primitives::codec;
 
 use super::net::{Answer, Net, id};
 
@@ -102,5 +106,21 @@ pub(crate) fn is_fetched(envelope: &Envelope) -> bool {
 }
 
 pub(crate) fn is_hand_off(envelope: &Envelope) -> bool {
-    matches!(envelope.message, Message::Eventual(EventualMessage::HandOff { .. }))
+    matches!(
+        envelope.message,
+        Message::Eventual(EventualMessage::HandOff { .. } | EventualMessage::Compare { .. })
+    )
+}
+
+/// Counts the bytes of all messages that may carry keys or values from now on.
+pub(crate) fn count_bytes(net: &mut Net) -> Rc<Cell<usize>> {
+    let bytes = Rc::new(Cell::new(0));
+    let counter = Rc::clone(&bytes);
+    net.hold(move |envelope| {
+        if envelope.message.lane() == Lane::Bulk {
+            counter.set(counter.get() + codec::encode(&envelope.message).len());
+        }
+        false
+    });
+    bytes
 }

@@ -6,7 +6,8 @@ use std::collections::{BTreeSet, VecDeque};
 
 use kv_core::model::id::{Epoch, PartitionId};
 use kv_core::model::request::eventual::watch::{ChangedKeys, Cursor, FeedPosition};
-use kv_core::model::ring::layout::{Layout, Move, Stage};
+use kv_core::model::ring::layout::Layout;
+use kv_core::model::ring::moves::{Move, Stage};
 
 use super::net::{Net, id};
 

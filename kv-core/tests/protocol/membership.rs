@@ -8,7 +8,6 @@ use kv_core::model::message::Message;
 use kv_core::model::message::cluster::{ClusterCommand, ClusterMessage};
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::{Reply, Request};
-use kv_core::model::ring::layout::Stage;
 use kv_core::model::settings::Setting;
 use kv_core::node::NotReady;
 
@@ -180,7 +179,8 @@ fn progress_reports_of_a_former_cluster_are_ignored() {
     net.run(3_000);
     let moving =
         net.layout(0).and_then(|layout| layout.moving).expect("the partitions are still moving");
-    assert_eq!((moving.since.0, moving.stage), (3, Stage::Copy));
+    assert_eq!(moving.since.0, 3);
+    assert!(moving.partitions().any(|(_, moving)| !moving.senders.is_empty()));
     net.release();
     net.run(5_000);
     check(&mut net, 0);

@@ -62,6 +62,8 @@ pub(crate) struct Net {
     /// The nodes that have a bug.
     pub(crate) bugs: BTreeMap<usize, Bug>,
     checks_folders: bool,
+    /// The release of the nodes that are added.
+    release: Release,
     requests: u64,
     timers: u64,
     inputs: u64,
@@ -88,6 +90,7 @@ impl Net {
             stuck_disks: false,
             bugs: BTreeMap::new(),
             checks_folders: true,
+            release: Release::default(),
             requests: 0,
             timers: 0,
             inputs: 0,
@@ -96,7 +99,17 @@ impl Net {
 
     /// A cluster of linked members, with no move in progress.
     pub(crate) fn cluster(nodes: usize) -> Self {
-        let mut net = Self::new();
+        Self::new().with_members(nodes)
+    }
+
+    /// Like [`Self::cluster`], for a cluster whose nodes support no later version than the oldest.
+    pub(crate) fn cluster_before_upgrade(nodes: usize) -> Self {
+        let release = Release { newest: ClusterVersion::OLDEST, ..Release::default() };
+        Self { release, ..Self::new() }.with_members(nodes)
+    }
+
+    fn with_members(self, nodes: usize) -> Self {
+        let mut net = self;
         for index in 0..nodes {
             net.add(if index == 0 { Founding::Alone } else { Founding::Join });
         }
@@ -138,7 +151,7 @@ impl Net {
             access: kv_core::AccessRules::default(),
             scale: Scale::Full,
             storage: StoreOptions::SIMULATED,
-            release: Release::default(),
+            release: self.release.clone(),
         };
         let disk = MemoryDisk::default();
         let (answers, prefetches) = Default::default();

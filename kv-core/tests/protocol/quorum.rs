@@ -5,7 +5,7 @@ use kv_core::model::id::RequestId;
 use kv_core::model::message::Message;
 use kv_core::model::message::eventual::EventualMessage;
 use kv_core::model::request::Request;
-use kv_core::model::ring::layout::Stage;
+use kv_core::model::ring::moves::Stage;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 
@@ -66,7 +66,7 @@ fn requests_are_repeated_when_a_lost_link_returns() {
 
 #[test]
 fn a_read_during_a_move_stores_its_value_on_a_quorum_of_new_owners() {
-    let mut net = Net::cluster(3);
+    let mut net = Net::cluster_before_upgrade(3);
     for number in 0..50 {
         net.write(0, put(&format!("moved {number}"), "v"));
     }

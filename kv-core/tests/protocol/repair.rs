@@ -283,7 +283,10 @@ fn new_owners_do_not_get_deleted_values_from_a_stale_owner() {
     assert_eq!([0, 1].map(|index| net.view(index).repairs.tombstones), [0, 0]);
     // The stale owner returns, and partitions move before anybody has repaired it.
     net.hold(|envelope| {
-        matches!(envelope.message, Message::Eventual(EventualMessage::AntiEntropy(_)))
+        let is_between_old_members = ![envelope.from, envelope.to].contains(&id(3));
+        let is_repair =
+            matches!(envelope.message, Message::Eventual(EventualMessage::AntiEntropy(_)));
+        envelope.message.name() == "roots" || is_repair && is_between_old_members
     });
     net.start(2);
     let new = net.join(10_000);
@@ -341,10 +344,6 @@ fn repairs_keep_to_their_rate_and_cover_what_hints_have_dropped() {
 fn partitions_move_at_the_rate_that_is_set() {
     let mut net = Net::cluster(1);
     configure(&mut net, &[(Setting::MoveBytesPerSecond, 1_024)]);
-    // Anti-entropy would copy the keys as well, at a rate of its own.
-    net.hold(|envelope| {
-        matches!(envelope.message, Message::Eventual(EventualMessage::AntiEntropy(_)))
-    });
     write_keys(&mut net, 0, 30, &"v".repeat(20_000));
     net.join(10_000);
     assert!((1..30).contains(&net.view(1).repairs.owned_keys));

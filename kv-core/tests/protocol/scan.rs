@@ -14,7 +14,7 @@ use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, S
 use kv_core::model::request::{Coverage, Reply, ReplyLimit, Request};
 use kv_core::model::time::Micros;
 
-use super::calls::{delete, is_store, put, put_with, write_keys};
+use super::calls::{count_bytes, delete, is_store, put, put_with, write_keys};
 use super::damaged_tables::{filled, tables};
 use super::net::{Net, id, name};
 
@@ -83,6 +83,48 @@ fn a_scan_shows_all_values_that_concurrent_writes_left() {
     assert_eq!(found, [("k".to_owned(), vec!["new".to_owned(), "old".to_owned()])]);
     let found = scan_all(&mut net, 1, &ScanRequest { values: false, ..all_of(10) });
     assert_eq!(found, [("k".to_owned(), vec![String::new()])]);
+}
+
+#[test]
+fn a_page_of_one_record_moves_little_between_nodes() {
+    for (members, asked) in [(3, 0), (9, 0), (9, 1), (9, 2)] {
+        let mut net = Net::cluster(members);
+        write_keys(&mut net, 0, 400, &"v".repeat(1_000));
+        let sent = count_bytes(&mut net);
+        let answer = net.ask(asked, Request::Eventual(EventualRequest::Scan(all_of(1))));
+        assert!(matches!(answer, Ok(Reply::Eventual(EventualReply::Page { .. }))), "{answer:?}");
+        assert!(sent.get() < 4_000, "{} bytes between {members} members", sent.get());
+    }
+}
+
+#[test]
+fn a_scan_gets_the_values_that_the_asked_owner_lacks() {
+    let mut net = Net::cluster(3);
+    let names = write_keys(&mut net, 0, 20, "old");
+    net.hold(|envelope| envelope.to == id(2) && is_store(envelope));
+    net.write(0, put(&names[7], "new"));
+    net.write(0, put("missed", "new"));
+
+    for limit in [1, 5, 100] {
+        let found = scan_all(&mut net, 2, &all_of(limit));
+        assert_eq!(found.len(), 21);
+        for (key, values) in found {
+            let is_new = key == names[7] || key == "missed";
+            assert_eq!(values, [if is_new { "new" } else { "old" }], "{key}");
+        }
+    }
+}
+
+#[test]
+fn a_scan_does_without_any_one_silent_owner() {
+    let mut net = Net::cluster(5);
+    write_keys(&mut net, 0, 40, "v");
+    for silent in 1..5 {
+        net.hold(move |envelope| envelope.to == id(silent) && envelope.message.name() == "scan");
+        let found = scan_all(&mut net, 0, &all_of(3));
+        assert_eq!(found.len(), 40);
+        assert!(found.iter().all(|(_, values)| values == &["v"]), "{found:?}");
+    }
 }
 
 #[test]

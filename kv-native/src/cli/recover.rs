@@ -290,7 +290,7 @@ fn describe_lost_keys(survivor: &Survivor, keep: &BTreeSet<NodeId>) -> Vec<Strin
 
     let partitions = (0..layout.ring.partitions())
         .map(PartitionId)
-        .filter(|partition| !layout.writers(*partition).iter().any(is_kept))
+        .filter(|partition| !layout.writers_without_learners(*partition).iter().any(is_kept))
         .count();
     // For the survivor, the folder shows which shards it really has. For other members, only the layout can tell.
     let has_copy = |shard: &ShardId| {

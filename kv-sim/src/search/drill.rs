@@ -44,6 +44,7 @@ mod succession;
 mod time;
 mod timed_load;
 mod true_health;
+mod unfinished_move;
 mod upgrade;
 mod watch_backlog;
 mod watches;
@@ -182,6 +183,8 @@ pub const DRILLS: &[Drill] = &[
     drill("operations", "lost majority", recovery::lost_majority),
     drill("operations", "deposed survivor", recovery::deposed_survivor),
     drill("operations", "damaged logs", recovery::damaged_logs),
+    drill("progress", "failed join", unfinished_move::failed_join),
+    drill("status", "move with members down", unfinished_move::with_members_down),
 ];
 
 const fn drill(promise: &'static str, name: &'static str, stage: Procedure) -> Drill {

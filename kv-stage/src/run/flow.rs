@@ -246,9 +246,11 @@ fn classify_eventual(message: &EventualMessage) -> Option<MessageClass> {
             let is_read = matches!(result.as_deref(), Ok(EventualReply::Read { .. }));
             non_request(read_or_write(is_read))
         }
-        Kind::HandOff { .. } | Kind::HandOffClock { .. } | Kind::HandedOff { .. } => {
-            non_request(DotKind::Move)
-        }
+        Kind::HandOff { .. }
+        | Kind::HandOffClock { .. }
+        | Kind::HandedOff { .. }
+        | Kind::Compare { .. }
+        | Kind::Compared { .. } => non_request(DotKind::Move),
         Kind::AntiEntropy(_) => non_request(DotKind::Repair),
     }
 }
@@ -262,7 +264,10 @@ fn classify_causal(message: &CausalMessage) -> Option<MessageClass> {
         CausalMessage::Updates(_) => request(DotKind::Write),
         CausalMessage::Have(..) => non_request(DotKind::Heartbeat),
         CausalMessage::Behind => non_request(DotKind::Repair),
-        CausalMessage::Copy { .. } | CausalMessage::Page { .. } => non_request(DotKind::Move),
+        CausalMessage::Copy { .. }
+        | CausalMessage::CopyWithKeys { .. }
+        | CausalMessage::Page { .. }
+        | CausalMessage::PageWithKeys { .. } => non_request(DotKind::Move),
         _ => None,
     }
 }

@@ -21,7 +21,10 @@ fn machines_that_return_to_snapshots_in_turn_keep_what_these_hold() {
     cluster.configure(&json!({ "move_bytes_per_second": 1024, "repair_bytes_per_second": 1024 }));
     let snapshots = Vec::from_iter(cluster.nodes.iter().map(take_snapshot));
     for (node, snapshot) in cluster.nodes.iter_mut().zip(&snapshots) {
-        node.store("/v1/eventual/keys/later?w=3", b"v");
+        // A node gets only what its snapshot lacks. That must be much, so that all three refill at the same time.
+        for path in &paths {
+            node.store(&format!("{path}-after-{}?w=3", node.name), &[7; 30_000]);
+        }
         restore(node, snapshot).start().wait_for_log("has lost data");
         eventually("the node votes again", || {
             let groups = node.wait_healthy().get("/v1/cluster").json()["reports"].take();

@@ -27,8 +27,8 @@ use bytes::Bytes;
 use super::Replica;
 use crate::causal::broadcast::Deliverable;
 use crate::causal::delivery::WRITES_PER_STEP;
-use crate::causal::partition_transfer::{Page, PageId, is_before};
-use crate::causal::stored::{OnDamage, Walk};
+use crate::causal::partition_transfer::{Page, PageId, PageRequest, is_before};
+use crate::causal::stored::{OnDamage, Walk, Wanted};
 use crate::causal::{Env, send, stored};
 use crate::format::causal::State;
 use crate::model::causality::{Actor, Seen, Vector, partition_of};
@@ -145,24 +145,28 @@ impl Replica {
     /// Begins to copy this node's partitions from a member, unless it already does.
     pub(crate) fn copy_from(&mut self, env: &mut Env<'_>, source: NodeId) {
         if self.claims.is_replica() && !self.copies.is_running_from(source) {
-            let correlation = self.new_correlation();
-            let start = Cursor::at(self.claims.span().start);
-            self.copies.begin(source, correlation, start, self.claims.state().serving);
-            self.copies.ask_for_pages(env, self.claims.state());
+            self.begin_copy(source);
+            self.copies.ask_for_pages(env, &self.claims);
         }
     }
 
-    /// Answers a replica that copies from this node: sends the page at `start`, with the writes that are not in
-    /// `theirs`.
+    /// Adds a copy to those that are running, without asking for a page yet.
+    pub(super) fn begin_copy(&mut self, source: NodeId) {
+        let correlation = self.new_correlation();
+        let start = Cursor::at(self.claims.span().start);
+        self.copies.begin(source, correlation, start, self.claims.state().serving);
+    }
+
+    /// Answers a replica that copies from this node: sends a page with the writes that it lacks.
     pub(in crate::causal) fn on_copy(
         &mut self,
         env: &mut Env<'_>,
         id: PageId,
-        start: &Cursor,
-        theirs: &Seen,
+        request: &PageRequest,
         waits: &mut Waits,
     ) {
         let PageId { peer: from, correlation } = id;
+        let PageRequest { start, seen: theirs, keys_outside } = request;
         // A node that is in no shard has nothing to copy.
         let Some(actor) = env.layout.causal.actor(from) else { return };
 
@@ -186,16 +190,39 @@ impl Replica {
                 !theirs.covers(key, version.dot)
             }
         };
+
+        // The keys serve to find deletes whose tombstones are gone. So they are needed only if this node has removed
+        // any.
+        let has_removed_tombstones = self.claims.state().seen.forgotten != Stamp::default();
+        let must_name = |key: &[u8]| {
+            has_removed_tombstones
+                && keys_outside.is_some_and(|served| !served.contains(partition_of(key)))
+        };
+        let wanted = |update: &Update| {
+            if must_send(update) {
+                Wanted::Whole
+            } else if must_name(&update.key) {
+                Wanted::OnlyKey
+            } else {
+                Wanted::Nothing
+            }
+        };
+
         let page = self.claims.attempt(env, waits, |reader| {
-            stored::read_page(reader, start, actor.span.end, OnDamage::Fail, &must_send)
+            stored::read_page(reader, start, actor.span.end, OnDamage::Fail, &wanted)
         });
         self.stop_if_damaged(env.now.mono);
 
-        if let Poll::Ready(Ok(Page { updates, next })) = page {
+        if let Poll::Ready(Ok(Page { updates, omitted, next })) = page {
             let bytes = updates.iter().map(|update| update.bytes()).sum();
             self.sent_pages.note(env.now.mono, id, bytes);
             let seen = Box::new(self.claims.state().seen.clone());
-            let page = CausalMessage::Page { correlation, updates, next, seen };
+            let page = match keys_outside {
+                Some(_) => {
+                    CausalMessage::PageWithKeys { correlation, updates, omitted, next, seen }
+                }
+                None => CausalMessage::Page { correlation, updates, next, seen },
+            };
             send(env.out, from, self.claims.state_at(), page);
         }
     }
@@ -210,7 +237,6 @@ impl Replica {
         waits: &mut Waits,
     ) -> bool {
         let PageId { peer: from, correlation } = id;
-        let Page { mut updates, next } = page;
         // A page that the copy does not wait for is ignored.
         let Some(seen_at_first_page) =
             self.copies.on_page(env.now.mono, from, correlation, seen.clone())
@@ -218,11 +244,12 @@ impl Replica {
             return false;
         };
 
-        let Some(next) = self.remove_deleted(env, from, &updates, next, seen, waits) else {
+        let Some(next) = self.remove_deleted(env, from, &page, seen, waits) else {
             return false;
         };
 
         // Another source may have deleted a key that this source still has. Storing the old write would bring it back.
+        let mut updates = page.updates;
         updates.retain(|update| !self.copies.may_have_deleted(update));
 
         // With the last page, this replica has all that the source had at the first one.
@@ -244,7 +271,7 @@ impl Replica {
         } else {
             let correlation = self.new_correlation();
             self.copies.next_page(from, correlation, next, seen_at_first_page);
-            self.copies.ask_for_pages(env, self.claims.state());
+            self.copies.ask_for_pages(env, &self.claims);
         }
         is_last
     }
@@ -255,18 +282,18 @@ impl Replica {
     /// page then says nothing about `x`. But `theirs` shows that the source has seen the write, so its absence from the
     /// page stands for the delete.
     ///
-    /// Returns where the copy continues, which may be before the page's `end`, or `None` if the disk prevents this for
-    /// now.
+    /// Returns where the copy continues, which may be before the end of the page, or `None` if the disk prevents this
+    /// for now.
     fn remove_deleted(
         &mut self,
         env: &mut Env<'_>,
         from: NodeId,
-        updates: &[Arc<Update>],
-        end: Cursor,
+        page: &Page,
         theirs: &Seen,
         waits: &mut Waits,
     ) -> Option<Cursor> {
         let (start, served) = self.copies.page_of(from)?;
+        let end = page.next.clone();
         let span = self.claims.span();
 
         // For the partitions that this node served already, a page lists only what it lacks, so an absent key proves
@@ -282,7 +309,8 @@ impl Replica {
         }
 
         // Walk over this node's own writes in the range of the page.
-        let listed: BTreeSet<&Bytes> = updates.iter().map(|update| &update.key).collect();
+        let listed: BTreeSet<&Bytes> =
+            page.updates.iter().map(|update| &update.key).chain(&page.omitted).collect();
         let walked = self.claims.attempt(env, waits, |reader| {
             let mut batch = Batch::default();
             let mut examined_bytes = 0;
@@ -314,7 +342,7 @@ impl Replica {
     /// Repeats unanswered requests for pages. Once enough copies have ended, raises the floor and begins to serve.
     pub(super) fn continue_copies(&mut self, env: &mut Env<'_>) {
         let Some(actor) = self.claims.actor() else { return };
-        self.copies.ask_for_pages(env, self.claims.state());
+        self.copies.ask_for_pages(env, &self.claims);
 
         // After the last copy, this replica has every earlier write that still exists. So its floor rises to the
         // current generation.

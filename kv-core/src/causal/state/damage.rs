@@ -13,7 +13,7 @@ use core::task::Poll;
 
 use super::{Claims, Role};
 use crate::causal::partition_transfer::Page;
-use crate::causal::stored::{OnDamage, Reader};
+use crate::causal::stored::{OnDamage, Reader, Wanted};
 use crate::causal::{Env, stored};
 use crate::format::causal::State;
 use crate::model::causality::{PARTITIONS, partition_of};
@@ -113,7 +113,7 @@ impl Claims {
         let page = intact.or_else(|_| {
             read_page_to_keep(&Reader::blocking(env), me, layout, start, OnDamage::Skip)
         });
-        let Ok(Page { updates, next }) = page else { return false };
+        let Ok(Page { updates, next, .. }) = page else { return false };
 
         // Replace the whole range of the page by the writes that stay.
         let first = stored::key_at(start.partition, &start.key);
@@ -155,7 +155,8 @@ fn read_page_to_keep(
     // generation or later, or if this node had its partition in that generation.
     let page = stored::read_page(reader, start, PARTITIONS, on_damage, &|update| {
         let is_recent = sharding.settled <= update.version.dot.actor.generation;
-        is_recent || sharding.settled_span(me).contains(partition_of(&update.key))
+        let stays = is_recent || sharding.settled_span(me).contains(partition_of(&update.key));
+        if stays { Wanted::Whole } else { Wanted::Nothing }
     })?;
 
     // A damaged block may hide a newer write of a key, and the older write must not take its place. So drop each write
@@ -167,7 +168,7 @@ fn read_page_to_keep(
             kept.push(update);
         }
     }
-    Ok(Page { updates: kept, next: page.next })
+    Ok(Page { updates: kept, ..page })
 }
 
 /// Whether a write is certainly the newest of its key. A lookup of the key fails if a newer one may be in a damaged

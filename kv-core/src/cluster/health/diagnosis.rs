@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::observations::Observations;
 use super::quorums::{Quorum, Service};
 use super::{MemberReport, Topology, findings, headline, safe_to_stop};
+use crate::model::ring::quorums::CountedOwners;
 #[cfg(feature = "openapi")]
 use crate::model::status::schema_prelude::*;
 
@@ -31,7 +32,7 @@ pub struct Diagnosis {
     pub members: Vec<MemberHealth>,
     /// The pairs of members that both report the link between them as down.
     pub cuts: Vec<Vec<u16>>,
-    /// The number of partitions of `eventual` with an owner that does not work.
+    /// The number of partitions of `eventual` that lack a copy, or have one on a member that does not work.
     pub under_replicated_partitions: u64,
 }
 
@@ -171,18 +172,28 @@ pub fn diagnose(topology: &Topology, reports: &[MemberReport]) -> Diagnosis {
     let (existing, lost): (Vec<Quorum>, Vec<Quorum>) =
         Quorum::all(observed).into_iter().partition(|quorum| quorum.exists(observed));
     let services = Service::ALL.map(|service| availability(observed, service, &existing, &lost));
-    let lacks_owner = |owners: &&Vec<u16>| !owners.iter().all(|owner| observed.works(*owner));
 
     let mut diagnosis = Diagnosis {
         services: services.into(),
         members: safe_to_stop::verdicts(observed, &existing, &lost),
         cuts: observed.cuts().map(|(one, other)| [one, other].into()).collect(),
-        under_replicated_partitions: topology.owners.iter().filter(lacks_owner).count() as u64,
+        under_replicated_partitions: count_under_replicated(observed),
         ..Diagnosis::default()
     };
     diagnosis.findings = findings::all(observed, &diagnosis, &existing, &lost);
     diagnosis.headline = headline::of(observed, &diagnosis);
     diagnosis
+}
+
+/// Counts the partitions of `eventual` that have fewer copies on working members than they should. A new owner that is
+/// still being filled has no copy yet.
+fn count_under_replicated(observed: &Observations<'_>) -> u64 {
+    let topology = observed.topology;
+    let lacks_copy = |(counted, owners): &(CountedOwners<u16>, &Vec<u16>)| {
+        let copies = counted.readers.iter().filter(|reader| observed.works(**reader)).count();
+        copies < owners.len().max(counted.readers.len())
+    };
+    topology.counted_owners().zip(&topology.owners).filter(lacks_copy).count() as u64
 }
 
 /// Counts the partitions or shards of a service, and those among them that lack a quorum or a leader.

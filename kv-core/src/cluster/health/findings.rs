@@ -178,13 +178,14 @@ fn silent_members(observed: &Observations<'_>, diagnosis: &Diagnosis) -> Option<
         None => format!("Check the process and the network of {}", observed.names(&members)),
     };
 
+    let consequence = match diagnosis.under_replicated_partitions {
+        0 => "All partitions still have their replicas.".into(),
+        partitions => format!("Replicas are missing in {}.", count(partitions, "partition")),
+    };
     Some(Finding {
         problem: Problem::Silent,
         summary,
-        consequence: format!(
-            "Replicas are missing in {}.",
-            count(diagnosis.under_replicated_partitions, "partition")
-        ),
+        consequence,
         advice: format!("{keep}{remedy}."),
         evidence,
         members,

@@ -14,6 +14,7 @@ use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use super::observations::{METADATA_GROUP, Observations};
+use crate::model::ring::quorums;
 use crate::model::settings::Setting;
 use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::primitives::text;
@@ -58,12 +59,8 @@ impl Service {
     }
 }
 
-/// Some members, of which a number must answer.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Need {
-    members: Vec<u16>,
-    answers: u64,
-}
+/// Some members, by their positions, of which a number must answer.
+type Need = quorums::Need<u16>;
 
 /// What the reads or the writes of some partitions, or of a shard, need.
 pub(super) struct Quorum {
@@ -255,31 +252,23 @@ fn needs_of_partitions(
     let topology = observed.topology;
     let r = topology.setting(Setting::ReadQuorum);
     let w = topology.setting(Setting::WriteQuorum);
-
-    // Writes need a read quorum too, because a put without a context reads first. If W < R, that read makes do with W
-    // answers. While partitions move, the topology says who the readers are, and how many of them must answer.
-    let is_moving = !topology.readers.is_empty();
-    let read_answers = if is_for_writes && w < r {
-        w
-    } else if is_moving {
-        r.max(topology.read_need)
-    } else {
-        r
-    };
-    // In a sloppy quorum, any member can stand in for an owner.
-    let need = |owners: &Vec<u16>, wanted: u64| {
-        let is_sloppy = topology.setting(Setting::SloppyQuorum) != 0;
-        let members = if is_sloppy { observed.members().collect() } else { owners.clone() };
-        Need { members, answers: wanted.min(owners.len() as u64) }
-    };
+    let is_sloppy = topology.setting(Setting::SloppyQuorum) != 0;
 
     let mut counts = BTreeMap::new();
-    for (partition, owners) in topology.owners.iter().enumerate() {
-        let mut needs = vec![need(topology.readers.get(partition).unwrap_or(owners), read_answers)];
-        if is_for_writes {
-            // During a move, a write needs a quorum of the old owners too.
-            let writers = [owners].into_iter().chain(topology.old_owners.get(partition));
-            needs.extend(writers.map(|members| need(members, w)));
+    for counted in topology.counted_owners() {
+        let mut needs: Vec<Need> = if is_for_writes {
+            // A put without a context reads first.
+            let before_put = counted.clone().for_read_before_put(r, w);
+            before_put.each().chain(counted.for_write(w).each()).collect()
+        } else {
+            counted.for_read(r, w).each().collect()
+        };
+
+        // In a sloppy quorum, any member can stand in for an owner.
+        if is_sloppy {
+            for need in &mut needs {
+                need.members = observed.members().collect();
+            }
         }
         *counts.entry(needs).or_default() += 1;
     }

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::id::{NodeId, PartitionId};
 use crate::model::ring::layout::Layout;
+use crate::model::ring::quorums::CountedOwners;
 use crate::model::settings::{Setting, Settings, TABLE};
 #[cfg(feature = "openapi")]
 use crate::model::status::schema_prelude::*;
@@ -38,9 +39,12 @@ pub struct Topology {
     pub readers: Vec<Vec<u16>>,
     // For example, while N goes from 5 to 3 with W = 2, a write may be on only two of the five old owners. A read must
     // ask four of them to be sure to meet it.
-    /// How many of the readers must answer. That exceeds R while a move lowers N.
+    /// The most readers of any partition that must answer. That exceeds R while a move lowers N.
     #[serde(default)]
     pub read_need: u64,
+    /// While partitions move: who else counts for the requests of each.
+    #[serde(default)]
+    pub also_counted: Vec<AlsoCounted>,
     // An owner is *refilling* after it has lost its data, until it has copied its keys back from the others.
     /// The number of partitions in which most owners are refilling, so that no key counts as absent.
     #[serde(default)]
@@ -54,6 +58,19 @@ pub struct Topology {
     pub settings: BTreeMap<String, u64>,
     /// Describes the moves and removals in progress, if there are any.
     pub progress: Option<String>,
+}
+
+/// What the quorums of a moving partition depend on, besides its readers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct AlsoCounted {
+    /// A second set of owners, of which each request needs a quorum too. Usually empty.
+    pub others: Vec<u16>,
+    /// The members that count for a write if there are fewer than W readers.
+    pub reserve: Vec<u16>,
+    /// The number of replicas before the move.
+    pub replicas_before: u64,
 }
 
 /// A member, as the layout lists it.
@@ -102,6 +119,20 @@ impl Topology {
             if layout.moving.is_some() { each_partition(nodes) } else { Vec::new() }
         };
 
+        let all_partitions = (0..layout.ring.partitions()).map(PartitionId);
+        let while_moving = all_partitions.filter(|_| layout.moving.is_some());
+        let counted =
+            Vec::from_iter(while_moving.map(|partition| layout.counted_owners(partition)));
+        let also_counted = |counted: &CountedOwners<NodeId>| AlsoCounted {
+            others: positions_of(&mut counted.others.iter()),
+            reserve: positions_of(&mut counted.reserve.iter()),
+            replicas_before: counted.replicas_before,
+        };
+        let read_quorum = settings.get(Setting::ReadQuorum);
+        let write_quorum = settings.get(Setting::WriteQuorum);
+        let read_needs =
+            counted.iter().map(|counted| counted.answers_of_readers(read_quorum, write_quorum));
+
         let member = |id: &NodeId| {
             let member = &layout.members[id];
             // The layout lists only the operator's changes of the view of `causal`: an address with `true` was added,
@@ -132,10 +163,8 @@ impl Topology {
                 layout.old_owners(partition).unwrap_or_default()
             }),
             readers: each_partition_if_moving(&|partition| layout.readers(partition)),
-            read_need: layout.answers_needed_for_read(
-                settings.get(Setting::ReadQuorum),
-                settings.get(Setting::WriteQuorum),
-            ),
+            read_need: read_needs.max().unwrap_or(read_quorum),
+            also_counted: counted.iter().map(also_counted).collect(),
             incomplete: (0..layout.ring.partitions())
                 .filter(|partition| layout.may_lack_keys(PartitionId(*partition)))
                 .count() as u64,
@@ -156,6 +185,20 @@ impl Topology {
                 .collect(),
             progress: layout.progress().or_else(|| causal_progress(layout)),
         }
+    }
+
+    /// The owners that count for the requests of each partition, as in [`Layout::counted_owners`].
+    pub(super) fn counted_owners(&self) -> impl Iterator<Item = CountedOwners<u16>> {
+        let replicas = self.setting(Setting::Replicas);
+        self.owners.iter().enumerate().map(move |(partition, owners)| {
+            let readers = self.readers.get(partition).unwrap_or(owners).clone();
+            match self.also_counted.get(partition).cloned() {
+                Some(AlsoCounted { others, reserve, replicas_before }) => {
+                    CountedOwners { readers, others, reserve, replicas, replicas_before }
+                }
+                None => CountedOwners::at_rest(readers, replicas),
+            }
+        })
     }
 
     /// The value of a setting. A topology from another release may lack it, and the default then applies.

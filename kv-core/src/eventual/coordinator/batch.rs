@@ -12,16 +12,13 @@ use bytes::Bytes;
 use crate::eventual::Env;
 use crate::model::error::{Invalid, RequestError};
 use crate::model::request::check_sizes;
-use crate::model::request::eventual::KeyWrite;
-
-/// The maximum number of keys in a batch.
-const KEYS_MAX: usize = 128;
+use crate::model::request::eventual::{BATCH_KEYS_MAX, KeyWrite};
 
 /// Checks that these writes can be a batch. Returns the first key.
 pub(super) fn check<'a>(env: &Env<'_>, writes: &'a [KeyWrite]) -> Result<&'a Bytes, RequestError> {
-    if writes.is_empty() || writes.len() > KEYS_MAX {
+    if writes.is_empty() || writes.len() > BATCH_KEYS_MAX {
         let operations = writes.len() as u64;
-        return Err(Invalid::BatchLength { operations, max: KEYS_MAX as u64 }.into());
+        return Err(Invalid::BatchLength { operations, max: BATCH_KEYS_MAX as u64 }.into());
     }
 
     let first = &writes[0];

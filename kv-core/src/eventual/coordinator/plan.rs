@@ -12,8 +12,6 @@
 //!
 //! A key has N *owners*. With a *sloppy* quorum, other nodes, the *stand-ins*, answer for owners that are down.
 
-use alloc::vec::Vec;
-
 use bytes::Bytes;
 
 use super::stand_ins::StandIns;
@@ -23,6 +21,7 @@ use crate::model::error::{Invalid, QuorumOption, RequestError, Unavailable};
 use crate::model::id::{NodeId, PartitionId};
 use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::QuorumOptions;
+use crate::model::ring::quorums::CountedOwners;
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::Mono;
 use crate::requests::rules;
@@ -140,6 +139,15 @@ impl Plan {
         }
     }
 
+    /// The owners that count: all that the layout names, or only the first N if the request limits N.
+    pub(super) fn counted_owners(&self, env: &Env<'_>) -> CountedOwners<NodeId> {
+        let counted = env.layout.counted_owners(self.partition);
+        match self.sizes.replicas {
+            Some(replicas) => counted.limited_to(replicas as usize),
+            None => counted,
+        }
+    }
+
     /// The nodes that stand in for owners that are down. A strict quorum has none.
     pub(super) fn stand_ins(&self, env: &Env<'_>) -> StandIns {
         if self.sloppy { StandIns::choose(env, self.partition) } else { StandIns::default() }
@@ -194,14 +202,6 @@ impl QuorumSizes {
             owner_reads: or_zero(options.owner_reads, QuorumOption::OwnerReads)?,
             owner_writes: or_zero(options.owner_writes, QuorumOption::OwnerWrites)?,
         })
-    }
-
-    /// The owners that count: all of them, or only the first N if the request limits N.
-    pub(super) fn counted_owners(&self, mut owners: Vec<NodeId>) -> Vec<NodeId> {
-        if let Some(replicas) = self.replicas {
-            owners.truncate(replicas as usize);
-        }
-        owners
     }
 }
 

@@ -104,7 +104,7 @@ impl ActiveCoordinator<'_, '_> {
         self.hedging.plan_check_by(readers.cut_short_at(plan));
 
         // Only a read with one quorum of owners may keep readers spare. A restore asks all readers at once. So does a
-        // read with stand-ins, and a read of a moving partition, which asks both the old and the new owners.
+        // read with stand-ins, and one that needs both the old and the new owners of a moving partition.
         let quorum = if is_restore { None } else { readers.single_strict_quorum() };
         self.hedging.note_load(env, open_operations);
         let spare = self.hedging.choose_spare(env, correlation, me, plan, quorum);
@@ -315,9 +315,7 @@ impl ActiveCoordinator<'_, '_> {
         // The client's context is fixed now, because later answers may contain more than the client gets to see.
         let seen = call.readers.clock_for_client(&merged);
         let stale = call.readers.stale(&merged);
-        // While a partition moves, a quorum of its other owners must hold the object too.
-        let is_held_by_quorums = stale.is_empty() && call.readers.is_held_by_other_owners(&merged);
-        if is_held_by_quorums || call.plan.repair != ReadRepair::Blocking {
+        if stale.is_empty() || call.plan.repair != ReadRepair::Blocking {
             return self.answer_read(correlation, &merged, seen);
         }
 

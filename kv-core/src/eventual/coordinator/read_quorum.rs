@@ -9,8 +9,8 @@
 //! - A busy coordinator keeps some readers *spare*, and asks them only if an answer is late.
 //! - A put without a context first reads, to learn which values it replaces. If W < R, that read is *cut short* after a
 //!   while: W answers are then enough.
-//! - While a partition moves, one read may count the old owners and the next one the new owners. So the *other owners*
-//!   are asked, too, and a quorum of both sets must hold what is returned.
+//! - At the end of a partition's move, both its old and its new owners count. A quorum of these *other owners* must
+//!   then answer, too.
 //!
 //! If some answers are stale, the read may have to repair those replicas before it answers. A [`BlockingRepair`] then
 //! counts the replicas that hold the merged result.
@@ -27,6 +27,7 @@ use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::request::eventual::Receipt;
+use crate::model::ring::quorums::Need;
 use crate::model::time::Mono;
 use crate::model::version::{Clock, Object};
 use crate::primitives::pairs::Pairs;
@@ -38,7 +39,7 @@ pub(super) struct Readers {
     /// The readers, their stand-ins, and how many of them must answer.
     quorum: Quorum,
 
-    /// While the partition moves, the set of owners that does not count for this read, but may for the next.
+    /// The second set of owners, while both the old and the new ones count.
     other_owners: Option<Quorum>,
 
     /// When all readers but the spare ones were asked.
@@ -71,38 +72,50 @@ impl Shortfall {
     fn of(count: u64, need: u64) -> Option<Self> {
         if count < need { Some(Self { count, need }) } else { None }
     }
+
+    /// What the quorum of a read would lack if exactly those nodes answered for which `answers` is true.
+    ///
+    /// `owner_reads` of the answers must come from owners, not stand-ins. A lack of those is reported first.
+    fn in_read(
+        quorum: &Quorum,
+        owner_reads: u64,
+        answers: impl Fn(&NodeId) -> bool,
+    ) -> Option<Self> {
+        let owners_needed = owner_reads.min(quorum.nodes.len() as u64);
+        let of_owners = Self::of(quorum.count_owners(&answers), owners_needed);
+        let of_all = Self::of(quorum.count(&answers), quorum.need);
+        of_owners.or(of_all)
+    }
 }
 
 // Choosing the readers, and counting them.
 impl Readers {
     /// Chooses the readers of a partition, and how many of them must answer.
     pub(super) fn choose(env: &Env<'_>, me: NodeId, plan: &Plan) -> Self {
-        let Plan { sizes, partition, .. } = *plan;
-        let nodes = sizes.counted_owners(env.layout.readers(partition));
-        let count_reachable =
-            || nodes.iter().filter(|node| env.peers.reachable().contains(node)).count() as u64;
-
-        // The need is usually R. It can be higher while a move reduces the number of replicas.
-        let mut need =
-            env.layout.answers_needed_for_read(sizes.read, sizes.write).min(nodes.len() as u64);
-        // The read before a sloppy write needs only the owners that are up. Otherwise, a key that has no value yet
-        // could not be written: the nodes that stand in for its owners cannot confirm that it has none.
-        if plan.sloppy && plan.prepares_write() {
-            need = need.min(count_reachable()).max(1);
-        }
-        // A put that may go on with W answers does not wait for readers that are down. With R = 3, W = 1 and two
-        // readers up, it needs two answers.
-        if plan.may_cut_read_short() {
-            need = need.min(sizes.write.max(count_reachable()));
-        }
-
+        let sizes = plan.sizes;
         let stand_ins = plan.stand_ins(env);
-        let other_owners = env.layout.other_readers(partition).map(|nodes| {
-            let nodes = sizes.counted_owners(nodes);
-            let need = sizes.read.min(nodes.len() as u64);
-            Quorum { nodes, need, stand_ins: stand_ins.clone() }
-        });
-        let quorum = Quorum { nodes, need, stand_ins };
+        let quorum_for = |need: Need<NodeId>| {
+            let mut quorum = Quorum::new(need, stand_ins.clone());
+            let reachable = || quorum.count_owners(|node| env.peers.can_reach(*node));
+
+            let mut need = quorum.need;
+            // The read before a sloppy write needs only the owners that are up. Otherwise, a key that has no value yet
+            // could not be written: the nodes that stand in for its owners cannot confirm that it has none.
+            if plan.sloppy && plan.prepares_write() {
+                need = need.min(reachable()).max(1);
+            }
+            // A put that may go on with W answers does not wait for readers that are down. With R = 3, W = 1 and two
+            // readers up, it needs two answers.
+            if plan.may_cut_read_short() {
+                need = need.min(sizes.write.max(reachable()));
+            }
+            quorum.need = need;
+            quorum
+        };
+
+        let needs = plan.counted_owners(env).for_read(sizes.read, sizes.write);
+        let quorum = quorum_for(needs.of_readers);
+        let other_owners = needs.of_others.map(quorum_for);
         Self { me, quorum, other_owners, asked_at: env.now.mono, ..Self::default() }
     }
 
@@ -115,14 +128,20 @@ impl Readers {
 
     /// When the read before a put is cut short. `None` for other reads, and if W answers are enough already.
     pub(super) fn cut_short_at(&self, plan: &Plan) -> Option<Mono> {
-        let needs_more = plan.sizes.write < self.quorum.need;
+        let needs_more = self.quorums().any(|quorum| plan.sizes.write < quorum.need);
         if plan.may_cut_read_short() && needs_more { plan.put_reads_until } else { None }
     }
 
     /// Lets W answers be enough. The put then does not replace a version that all these answers lack, but becomes its
     /// sibling.
     pub(super) fn cut_short(&mut self, plan: &Plan) {
-        self.quorum.need = plan.sizes.write;
+        for quorum in core::iter::once(&mut self.quorum).chain(&mut self.other_owners) {
+            quorum.need = quorum.need.min(plan.sizes.write);
+        }
+    }
+
+    fn quorums(&self) -> impl Iterator<Item = &Quorum> {
+        core::iter::once(&self.quorum).chain(&self.other_owners)
     }
 
     /// Refuses a read that cannot reach its quorums.
@@ -132,32 +151,25 @@ impl Readers {
         owner_reads: u64,
     ) -> Result<(), Unavailable> {
         let is_reachable = |node: &NodeId| reachable.contains(node);
-        let Shortfall { count, need } = match self.shortfall(owner_reads, is_reachable) {
-            Some(shortfall) => shortfall,
-            // A read without any readers fails, too.
-            None if self.quorum.need == 0 => {
-                Shortfall { count: self.quorum.count(is_reachable), need: 0 }
-            }
-            None => return Ok(()),
-        };
+        for quorum in self.quorums() {
+            let Shortfall { count, need } =
+                match Shortfall::in_read(quorum, owner_reads, is_reachable) {
+                    Some(shortfall) => shortfall,
+                    // A read without any readers fails, too.
+                    None if quorum.need == 0 => Shortfall::default(),
+                    None => continue,
+                };
 
-        let replicas = self.quorum.nodes.len() as u32;
-        Err(Unavailable::ReadQuorum { reachable: count as u32, replicas, needed: need as u32 })
+            let reachable = count as u32;
+            let replicas = quorum.nodes.len() as u32;
+            return Err(Unavailable::ReadQuorum { reachable, replicas, needed: need as u32 });
+        }
+        Ok(())
     }
 
-    /// Whether enough readers have answered. While the partition moves, the other owners do not count.
     pub(super) fn have_enough_answers(&self, owner_reads: u64) -> bool {
-        self.shortfall(owner_reads, |node| self.has_answered(*node)).is_none()
-    }
-
-    /// What the quorum would lack if exactly those nodes answered for which `answers` is true.
-    ///
-    /// `owner_reads` of the answers must come from owners, not stand-ins. A lack of those is reported first.
-    fn shortfall(&self, owner_reads: u64, answers: impl Fn(&NodeId) -> bool) -> Option<Shortfall> {
-        let owners_needed = owner_reads.min(self.quorum.nodes.len() as u64);
-        let of_owners = Shortfall::of(self.quorum.count_owners(&answers), owners_needed);
-        let of_all = Shortfall::of(self.quorum.count(&answers), self.quorum.need);
-        of_owners.or(of_all)
+        let has_answered = |node: &NodeId| self.has_answered(*node);
+        self.quorums().all(|quorum| Shortfall::in_read(quorum, owner_reads, has_answered).is_none())
     }
 
     /// The quorum, if it is the only one and has no stand-ins.
@@ -175,8 +187,7 @@ impl Readers {
         self.spare = spare;
         receipt.needed = self.quorum.need;
         receipt.stand_ins = self.quorum.stand_ins.nodes().collect();
-        let asked = self.quorum.nodes.iter().filter(|node| !self.is_spare(**node));
-        receipt.asked = asked.chain(&receipt.stand_ins).copied().collect();
+        receipt.asked = self.asked().collect();
     }
 
     /// All nodes that are asked, each once.
@@ -310,13 +321,6 @@ impl Readers {
         stale.map(|(node, _)| node).collect()
     }
 
-    /// Whether the other owners of a moving partition need no repair. Call this only if no answer is stale. They need
-    /// none if a quorum of them has answered, or if the key does not exist at all.
-    pub(super) fn is_held_by_other_owners(&self, merged: &Object) -> bool {
-        let is_met = |quorum: &Quorum| quorum.need <= quorum.count(|node| self.has_answered(*node));
-        self.other_owners.as_ref().is_none_or(is_met) || merged.is_equivalent_to(&Object::default())
-    }
-
     /// Begins a repair. The readers that have answered and are not `stale` hold the object already.
     pub(super) fn blocking_repair(
         &self,
@@ -326,13 +330,15 @@ impl Readers {
     ) -> BlockingRepair {
         let mut holders = BTreeSet::new();
         holders.extend(self.answers.keys().filter(|node| !stale.contains(node)));
-        let quorums = [&self.quorum].into_iter().chain(&self.other_owners).cloned().collect();
+        let quorums = self.quorums().cloned().collect();
         BlockingRepair { merged, seen, holders, quorums }
     }
 
     pub(super) fn timeout_error(&self) -> Unavailable {
-        let answered = self.quorum.count(|node| self.has_answered(*node)) as u32;
-        Unavailable::ReadTimeout { answered, needed: self.quorum.need as u32 }
+        let answered = |quorum: &Quorum| quorum.count(|node| self.has_answered(*node));
+        let unmet = self.quorums().find(|quorum| answered(quorum) < quorum.need);
+        let quorum = unmet.unwrap_or(&self.quorum);
+        Unavailable::ReadTimeout { answered: answered(quorum) as u32, needed: quorum.need as u32 }
     }
 }
 

@@ -15,7 +15,7 @@ use super::operation::{Operation, Purpose, QuorumCall, State, call_and_state};
 use super::plan::Plan;
 use super::stand_ins::StandIns;
 use super::write::reads_first;
-use super::write_quorum::owner_to_skip;
+use super::write_quorum::{is_optional_learner, owner_to_skip};
 use super::{ActiveCoordinator, Timeout};
 use crate::eventual::{Env, Outcome};
 use crate::model::error::{RequestError, Unavailable};
@@ -156,15 +156,15 @@ fn choose_route(env: &Env<'_>, me: NodeId, call: &QuorumCall, writes: &[KeyWrite
     let partition = call.plan.partition;
     let other_owner = || other_reachable_owner(env, me, partition, &[]);
 
-    // While a partition moves to new owners, an old owner still gets its writes, but should not coordinate them. A
-    // coordinator records its writes in its *partition clock*, the version vector of all writes that it has seen there.
-    // The old owner may have handed that clock over already, so the new owners' clocks would never cover later writes.
-    let is_giving_up_partition = env.layout.moving.is_some()
+    // While a partition moves, both its old and its new owners get its writes, but only one set should coordinate them.
+    // A learner may lack the values that a write replaces. And at the end of the move, an old owner may have handed
+    // over its *partition clock*, its record of the writes that it has seen, so no new owner's clock would cover later
+    // ones.
+    let should_forward = env.layout.is_moving(partition)
         && matches!(call.origin, Origin::Client(_))
-        && !env.layout.owners(partition).contains(&me)
+        && !env.layout.serving_owners(partition).contains(&me)
         && other_owner().is_some();
-    // The writers are the owners and, during a move, the old owners.
-    if env.layout.writers(partition).contains(&me) && !is_giving_up_partition {
+    if env.layout.writers(partition).contains(&me) && !should_forward {
         return Route::Here;
     }
 
@@ -220,7 +220,7 @@ fn other_reachable_owner(
     partition: PartitionId,
     except: &[NodeId],
 ) -> Option<NodeId> {
-    let owners = env.layout.owners(partition);
+    let owners = env.layout.serving_owners(partition);
     let is_available = |owner: &&NodeId| {
         **owner != me && !except.contains(owner) && env.peers.reachable().contains(owner)
     };
@@ -236,6 +236,8 @@ fn is_overloaded(env: &Env<'_>, plan: &Plan, bytes: u64) -> bool {
     // Only the owners that will get the write count. A much slower one is skipped: the write is kept for it as a
     // *hint*, and delivered later.
     rules::must_wait(env.store, env.peers, Size::of(bytes), |node| {
-        env.layout.writers(plan.partition).contains(&node) && owner_to_skip(env, plan) != Some(node)
+        env.layout.writers(plan.partition).contains(&node)
+            && owner_to_skip(env, plan) != Some(node)
+            && !is_optional_learner(env, plan, node)
     })
 }

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use crate::eventual::Env;
 use crate::model::id::{NodeId, PartitionId};
+use crate::model::ring::quorums::Need;
 use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// The owners of a partition, of which `need` must answer.
@@ -20,6 +21,10 @@ pub(super) struct Quorum {
 }
 
 impl Quorum {
+    pub(super) fn new(need: Need<NodeId>, stand_ins: StandIns) -> Self {
+        Self { nodes: need.members, need: need.answers, stand_ins }
+    }
+
     /// How many owners have confirmed, in person or through a stand-in.
     pub(super) fn count(&self, has_confirmed: impl Fn(&NodeId) -> bool) -> u64 {
         self.stand_ins.count(&self.nodes, has_confirmed)
@@ -55,7 +60,8 @@ impl StandIns {
             .flat_map(|node| core::iter::repeat_n(node, owners_per_stand_in()));
 
         // If the candidates run out, the remaining owners get no stand-in.
-        let down = owners.iter().filter(|owner| !env.peers.reachable().contains(owner));
+        let counted = env.layout.writers_without_learners(partition);
+        let down = counted.iter().filter(|owner| !env.peers.reachable().contains(owner));
         Self(down.zip(candidates).map(|(&owner, node)| StandIn { owner, node }).collect())
     }
 

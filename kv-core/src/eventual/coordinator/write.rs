@@ -18,14 +18,16 @@ use core::mem;
 use super::ActiveCoordinator;
 use super::operation::{Operation, QuorumCall, State, call_and_state};
 use super::plan::Plan;
-use super::write_quorum::{QuorumWrite, owner_to_skip, reachable_quorums};
+use super::write_quorum::{QuorumWrite, is_optional_learner, owner_to_skip, reachable_quorums};
 use crate::eventual::Outcome;
 use crate::eventual::objects::poll_keys;
 use crate::eventual::replica::changes::Failure;
+use crate::model::id::NodeId;
 use crate::model::message::CorrelationId;
 use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{Basis, EventualReply, EventualRequest, KeyWrite};
 use crate::model::version::Context;
+use crate::peers::Size;
 use crate::requests::Origin;
 
 /// Which earlier values a draft replaces.
@@ -140,8 +142,17 @@ impl ActiveCoordinator<'_, '_> {
             }
         }
 
+        let slow_learners: Vec<NodeId> = self
+            .env
+            .peers
+            .holding_back(Size::of(call.value_bytes))
+            .filter(|node| is_optional_learner(self.env, &call.plan, *node))
+            .collect();
+
         let mut write = QuorumWrite::new(written, quorums, skipped, mem::take(receipt));
-        write.ask(self.env, correlation, call, |node| Some(node) != skipped);
+        write.ask(self.env, correlation, call, |node| {
+            Some(node) != skipped && !slow_learners.contains(&node)
+        });
         *state = State::Write(write);
         self.answer_write_if_decided(correlation);
     }

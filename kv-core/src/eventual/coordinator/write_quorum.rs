@@ -1,7 +1,7 @@
 //! Sends a write to the other owners, counts their confirmations, and decides when the client gets its answer.
 //!
 //! A [`QuorumWrite`] begins when the write is in the coordinator's log. Usually it has one quorum: W of the owners.
-//! While the partition moves, W of the old owners must confirm, too. In a sloppy quorum, *stand-ins* count for owners
+//! At the end of a move, both W old and W new owners must confirm. In a sloppy quorum, *stand-ins* count for owners
 //! that are down, and the client can then demand that at least PW of the confirmations come from real owners.
 //!
 //! An owner that is much slower than the others is *skipped*, unless the write turns out to need it. That owner gets
@@ -38,8 +38,8 @@ pub(super) struct QuorumWrite {
     /// The objects as the coordinator has stored them: one, or several for a batch.
     written: Written,
 
-    /// The owners and, while the partition moves, the old owners, each with how many must confirm. With PW, each of
-    /// these sets occurs a second time, without stand-ins.
+    /// The sets of owners that count, each with how many must confirm. With PW, each of these sets occurs a second
+    /// time, without stand-ins.
     quorums: Vec<Quorum>,
 
     /// The slow owner that has not been asked, for as long as the write can do without it.
@@ -81,7 +81,7 @@ impl QuorumWrite {
         call: &QuorumCall,
         should_ask: impl Fn(NodeId) -> bool,
     ) {
-        // Take the stand-ins from the first quorum, which is that of the current owners.
+        // All quorums that allow stand-ins have the same ones, and the first quorum does.
         let stand_ins = || self.quorums.iter().take(1).flat_map(|quorum| quorum.stand_ins.nodes());
         self.receipt.stand_ins = stand_ins().collect();
 
@@ -304,26 +304,24 @@ pub(super) fn owner_to_skip(env: &Env<'_>, plan: &Plan) -> Option<NodeId> {
 /// The sets of nodes that must confirm a write, each with how many of them must.
 fn required_quorums(env: &Env<'_>, plan: &Plan) -> Vec<Quorum> {
     let sizes = plan.sizes;
-    let partition = plan.partition;
     let stand_ins = plan.stand_ins(env);
-    let quorum = |nodes: Vec<NodeId>, need: u64, stand_ins| {
-        let nodes = sizes.counted_owners(nodes);
-        Quorum { need: need.min(nodes.len() as u64), nodes, stand_ins }
-    };
-
-    // The current owners, except one that has lost its data since, and the old owners if the partition is moving.
-    let owners = Some(env.layout.filled_owners(partition));
-    let owner_sets = || [owners.clone(), env.layout.old_owners(partition)].into_iter().flatten();
 
     // W nodes of each set must confirm, or their stand-ins.
+    let needs = plan.counted_owners(env).for_write(sizes.write);
     let mut quorums: Vec<Quorum> =
-        owner_sets().map(|nodes| quorum(nodes, sizes.write, stand_ins.clone())).collect();
+        needs.each().map(|need| Quorum::new(need, stand_ins.clone())).collect();
 
     // If the request sets PW, that many of each set must confirm themselves.
     if sizes.owner_writes > 0 {
-        quorums.extend(
-            owner_sets().map(|nodes| quorum(nodes, sizes.owner_writes, StandIns::default())),
-        );
+        let needs = plan.counted_owners(env).for_write(sizes.owner_writes);
+        quorums.extend(needs.each().map(|need| Quorum::new(need, StandIns::default())));
     }
     quorums
+}
+
+/// Whether a node is a learner of the partition that this write can do without. If it is slow, it is left out, and gets
+/// the write later with the rest of the partition.
+pub(super) fn is_optional_learner(env: &Env<'_>, plan: &Plan, node: NodeId) -> bool {
+    env.layout.is_learner(node, plan.partition)
+        && !required_quorums(env, plan).iter().any(|quorum| quorum.nodes.contains(&node))
 }

@@ -135,7 +135,7 @@ impl Comparisons {
         self.unconfirmed.retain(|(peer, _), _| is_member(peer));
         self.first_skipped.retain(|peer, _| is_member(peer));
         self.for_status.retain(|(peer, partition), _| {
-            let owners = layout.writers(*partition);
+            let owners = layout.writers_without_learners(*partition);
             owners.contains(peer) && owners.contains(&me)
         });
         self.listings.retain(|listing| is_member(&listing.peer));
@@ -163,8 +163,8 @@ impl Comparisons {
         for (partition, tree) in
             replica.trees().iter().filter(|(partition, _)| is_wanted(*partition))
         {
-            // The writers of a partition are its owners and, while it moves, its previous owners.
-            let writers = env.layout.writers(partition);
+            // A learner is left to its sender. Otherwise, it would get the same keys from all owners at once.
+            let writers = env.layout.writers_without_learners(partition);
             if !writers.contains(&replica.id()) || !writers.contains(&peer) {
                 continue;
             }
@@ -255,11 +255,7 @@ impl Comparisons {
             return;
         }
 
-        let mine = tree.buckets(bucket_count);
-        let mut differing: Vec<u32> = (0..bucket_count)
-            .filter(|&index| mine[index] != theirs[index])
-            .map(|index| index as u32)
-            .collect();
+        let mut differing = tree.differing_buckets(theirs);
         let earlier = self.unconfirmed.remove(&(from, partition));
         if differing.is_empty() {
             self.for_status.remove(&(from, partition));

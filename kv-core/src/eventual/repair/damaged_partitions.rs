@@ -164,12 +164,13 @@ impl Recoveries {
     /// Asks all other owners for the current page. Drops the recovery if there are none, or if one cannot be reached.
     fn request_page(&mut self, env: &mut Env<'_>, replica: &mut Replica, mut recovery: Recovery) {
         let partition = recovery.partition;
-        // While the partition moves, these are its old and its new owners.
-        let mut others = env.layout.writers(partition);
-        if !others.contains(&replica.id()) {
+        if !env.layout.writers(partition).contains(&replica.id()) {
             recovery.was_ever_unowned = true;
             recovery.my_clock = Clock::default();
         }
+
+        // A learner has nothing that the others lack, and its failure must not hold up the recovery.
+        let mut others = env.layout.writers_without_learners(partition);
         others.retain(|node| *node != replica.id());
 
         let are_reachable = others.iter().all(|node| env.peers.reachable().contains(node));

@@ -90,7 +90,7 @@ fn choose_expired(env: &Env<'_>, replica: &Replica, cutoff: Wall) -> Vec<(Partit
     // Most partitions have no expired keys, so their owners need not be computed.
     let trees = replica.trees().iter().filter(|(_, tree)| tree.expired(cutoff).next().is_some());
     for (partition, tree) in trees {
-        let mut owners = env.layout.owners(partition);
+        let mut owners = env.layout.serving_owners(partition);
         let needed = write_quorum.min(owners.len() as u64);
         owners.retain(|owner| env.peers.reachable().contains(owner));
         let is_first_reachable_owner = owners.first() == Some(&replica.id());

@@ -192,8 +192,8 @@ impl Hints {
             return;
         }
 
-        // The writers of a partition are its owners, and during a move also its old owners.
-        for owner in env.layout.writers(partition) {
+        // A learner needs no hint, because it is sent all that it lacks before it counts.
+        for owner in env.layout.writers_without_learners(partition) {
             if !env.peers.can_reach(owner) {
                 self.remember(env, owner, partition, core::slice::from_ref(key));
             }
@@ -235,12 +235,10 @@ impl Hints {
 
     /// Queues for delivery each partition in which this node stores objects without being an owner.
     pub(super) fn queue_unowned_partitions(&mut self, env: &Env<'_>, replica: &Replica) {
-        if env.layout.moving.is_some() {
-            return; // The members are handing over everything to the new owners.
-        }
-
+        let me = replica.id();
         for (partition, tree) in replica.trees().iter() {
-            if !tree.is_empty() && !env.layout.writers(partition).contains(&replica.id()) {
+            let is_unowned = !tree.is_empty() && !env.layout.writers(partition).contains(&me);
+            if is_unowned && !env.layout.keeps_former_copy(me, partition) {
                 // A partition that is queued already keeps its position. A new one begins with its first key.
                 self.unowned.entry(partition).or_default();
             }
@@ -319,10 +317,12 @@ impl Hints {
         // Start to fetch the objects into memory, without waiting. `remove_unowned` will look each of them up.
         let _ = poll_keys(env, objects.keys(), &mut Waits::default());
 
-        let all_owners = env.layout.owners(partition);
+        let all_owners = env.layout.serving_owners(partition);
         let is_reachable = |owner: &NodeId| env.peers.reachable().contains(owner);
         let owners: Vec<NodeId> = all_owners.iter().copied().filter(is_reachable).collect();
-        let reaches_all_owners = owners.len() == all_owners.len();
+        // A moving partition may still end up with other owners than these.
+        let reaches_all_owners =
+            owners.len() == all_owners.len() && !env.layout.is_moving(partition);
 
         if !owners.is_empty() && !objects.is_empty() {
             let outlines = objects.into_iter().map(|(key, object)| (key, object.outline()));

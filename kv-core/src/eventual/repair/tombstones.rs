@@ -29,11 +29,15 @@ use crate::storage::Waits;
 /// Makes one step of the pass: examines some tombstones from `start` on. Returns where to continue, or `None` if the
 /// pass has ended.
 ///
+/// The partitions in `being_sent` keep their tombstones. A new owner gets the clock that this node had when the
+/// transfer began, and that clock may not cover later deletes.
+///
 /// `waits` records how often the step has had to wait for the disk. After several waits, the step takes fewer keys.
 pub(super) fn remove_tombstones(
     env: &mut Env<'_>,
     replica: &mut Replica,
     start: &Position,
+    being_sent: &[PartitionId],
     waits: &mut Waits,
 ) -> Option<Position> {
     let partitions: Vec<PartitionId> = replica
@@ -46,7 +50,8 @@ pub(super) fn remove_tombstones(
 
     for partition in partitions {
         // The tombstones of a partition that this node does not own have yet to reach the owners.
-        if !env.layout.writers(partition).contains(&replica.id()) {
+        let is_unowned = !env.layout.writers(partition).contains(&replica.id());
+        if is_unowned || being_sent.contains(&partition) {
             continue;
         }
         let Some(tree) = replica.trees().get(partition) else { continue };

@@ -45,7 +45,8 @@ use crate::storage::{PASSED_MAX, Step, Store, Waits};
 /// little.
 const OMITTED_VALUES_BYTES_MIN: Limit = Limit { usual: 64, lowest: 1 };
 
-/// The number of objects in a part is the limit of the client's page, clamped to this range. Tombstones count, too.
+/// A part ends when it has as many objects with values as its request says, or else as many objects in all as that
+/// limit, clamped to this range. So even a short page gets past many tombstones at once.
 const PART_OBJECTS: core::ops::RangeInclusive<u32> = 100..=1_000;
 
 /// A part ends when it has this many bytes, and so does the page that a client gets.
@@ -107,6 +108,8 @@ struct PartReader<'a> {
     /// The log position that must be durable before the part leaves the node.
     depends_on: LogPosition,
     bytes: usize,
+    /// How many of the objects are not tombstones.
+    live_objects: u32,
     /// How many more removed keys may be skipped.
     scan_budget: usize,
 }
@@ -154,6 +157,7 @@ impl PartReader<'_> {
             let Some(object) = stored.decode()? else { continue };
             let object = if range.values { object } else { object.with_empty_values() };
             self.bytes += stored.encoded.len();
+            self.live_objects += u32::from(object.is_live());
             self.depends_on = self.depends_on.max(stored.at);
             self.part.objects.push((position, object));
         }
@@ -162,7 +166,10 @@ impl PartReader<'_> {
 
     fn is_full(&self) -> bool {
         let objects_max = self.range.limit.clamp(*PART_OBJECTS.start(), *PART_OBJECTS.end());
-        self.part.objects.len() >= objects_max as usize || self.bytes >= PART_BYTES
+        let has_enough_values = self.live_objects >= self.range.limit.max(1);
+        has_enough_values
+            || self.part.objects.len() >= objects_max as usize
+            || self.bytes >= PART_BYTES
     }
 
     /// Ends the part. `next` is where the following one begins, unless the range is complete.
@@ -320,6 +327,7 @@ impl Replica {
             part: ScanPart::default(),
             depends_on: LogPosition::START,
             bytes: 0,
+            live_objects: 0,
             scan_budget,
         };
 

@@ -307,7 +307,7 @@ impl Replica {
     ) -> Cow<'a, Object> {
         // Nothing is pruned during a move: a new owner compares its objects with this node's vectors before it has the
         // partition clock that would explain the missing pairs.
-        if !object.reaches(threshold) || env.layout.moving.is_some() {
+        if !object.reaches(threshold) || env.layout.is_moving(partition) {
             return Cow::Borrowed(object);
         }
 

@@ -31,7 +31,7 @@ use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::primitives::invariant;
 
 /// The number of leaves of a tree, and the maximum number of buckets.
-pub(super) const LEAVES: usize = 1_024;
+pub(crate) const LEAVES: usize = 1_024;
 
 /// The maximum number of keys with a lifetime that a tree remembers.
 const EXPIRING_MAX: usize = 10_000;
@@ -169,6 +169,11 @@ impl Tree {
         &self.tombstones
     }
 
+    /// Whether there are more tombstones than [`Self::tombstones`] lists.
+    pub(crate) fn has_unlisted_tombstones(&self) -> bool {
+        self.has_unlisted_tombstones
+    }
+
     /// Whether the tree should be built again to find the tombstones that did not fit into `tombstones`. That pays off
     /// only once the list is less than half full.
     pub(crate) fn needs_rebuild_for_tombstones(&self) -> bool {
@@ -204,6 +209,14 @@ impl Tree {
             "the buckets add up to the root"
         );
         buckets
+    }
+
+    /// The numbers of the buckets that differ from those of another tree, ascending. `theirs` has the hashes of a valid
+    /// number of buckets.
+    pub(crate) fn differing_buckets(&self, theirs: &[u64]) -> Vec<u32> {
+        let mine = self.buckets(theirs.len());
+        let numbered = (0..).zip(mine.iter().zip(theirs));
+        numbered.filter(|(_, (mine, theirs))| mine != theirs).map(|(number, _)| number).collect()
     }
 
     /// The keys with a value that has expired by now.

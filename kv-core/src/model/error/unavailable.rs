@@ -22,19 +22,22 @@ use crate::primitives::text::count;
 pub enum Unavailable {
     #[error(
         "only {reachable} of {} can be reached, but the read needs {needed}; \
-         nothing was changed. Try again later or lower read_quorum",
+         nothing was changed. Try again once the missing members are back or removed \
+         (see kv status), or lower read_quorum",
         count(replicas, "replica")
     )]
     ReadQuorum { reachable: u32, replicas: u32, needed: u32 },
     #[error(
         "only {reachable} of {} can be reached, but the write needs {needed}; \
-         nothing was changed. Try again later or lower write_quorum",
+         nothing was changed. Try again once the missing members are back or removed \
+         (see kv status), or lower write_quorum",
         count(replicas, "replica")
     )]
     WriteQuorum { reachable: u32, replicas: u32, needed: u32 },
     #[error(
         "only {reachable} of {} of some keys can be reached, but the scan needs \
-         {needed}. Try again later or lower read_quorum",
+         {needed}. Try again once the missing members are back or removed (see kv status), \
+         or lower read_quorum",
         count(replicas, "replica")
     )]
     ScanQuorum { reachable: u32, replicas: u32, needed: u32 },

@@ -23,7 +23,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::CorrelationId;
-use crate::model::causality::{Seen, Vector, Version};
+use crate::model::causality::{Seen, Span, Vector, Version};
 use crate::model::error::RequestError;
 use crate::model::id::Generation;
 use crate::model::request::causal::{CausalRequest, Cursor};
@@ -89,6 +89,25 @@ pub enum CausalMessage {
         /// What the sender has on disk.
         seen: Box<Seen>,
     },
+    /// Like [`Self::Copy`], from a replica that does not serve all its partitions yet. In the others, it may hold
+    /// values that you have deleted. So name the keys of the writes that you leave out there.
+    CopyWithKeys {
+        correlation: CorrelationId,
+        generation: Generation,
+        start: Cursor,
+        seen: Box<Seen>,
+        /// The partitions that the sender serves.
+        served: Span,
+    },
+    /// Like [`Self::Page`], in answer to [`Self::CopyWithKeys`].
+    PageWithKeys {
+        correlation: CorrelationId,
+        updates: Vec<Arc<Update>>,
+        /// The keys of the writes that were left out. Empty if the sender has never removed a tombstone.
+        omitted: Vec<Bytes>,
+        next: Cursor,
+        seen: Box<Seen>,
+    },
 }
 
 /// A write with its key.
@@ -125,8 +144,8 @@ impl CausalMessage {
             Self::Updates(_) => "causal_updates",
             Self::Have(..) => "causal_have",
             Self::Behind => "causal_behind",
-            Self::Copy { .. } => "causal_copy",
-            Self::Page { .. } => "causal_page",
+            Self::Copy { .. } | Self::CopyWithKeys { .. } => "causal_copy",
+            Self::Page { .. } | Self::PageWithKeys { .. } => "causal_page",
             Self::Stable(..) => "causal_stable",
             Self::AskLatest { .. } => "causal_ask_latest",
             Self::Latest { .. } => "causal_latest",

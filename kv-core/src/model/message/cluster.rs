@@ -34,6 +34,7 @@ use crate::model::id::{Epoch, Era, Incarnation, NodeId, Replica, ShardId};
 use crate::model::release::{ClusterVersion, Release};
 use crate::model::ring::Placement;
 use crate::model::ring::layout::Layout;
+use crate::model::ring::moves::{MovePhase, PhaseId};
 use crate::model::ring::sharding::ShardingChange;
 
 /// A message about the members and the layout of a cluster.
@@ -176,6 +177,18 @@ pub enum ClusterCommand {
     Finalize(ClusterVersion),
     /// Begin a new era in these shards, each with this replica as its only voter.
     RecoverShards(Vec<(ShardId, Replica)>),
+    /// Report that the receivers of some moving partitions have all that a member holds of them.
+    PartitionsSent {
+        sender: NodeId,
+        /// The partitions, each with the phase in which it was sent.
+        phases: Vec<PhaseId>,
+    },
+    /// Let some moving partitions begin another phase. Only the leader of the metadata group proposes this.
+    BeginPhase {
+        next: MovePhase,
+        /// The partitions, each with the phase that is to end.
+        ending: Vec<PhaseId>,
+    },
 }
 
 impl ClusterMessage {

@@ -4,6 +4,7 @@
 //! coordinator ── Store ──▶ replica ── Stored ──▶ coordinator        write, read repair
 //! coordinator ── Fetch ──▶ replica ── Fetched ─▶ coordinator        read; or FetchedEqual
 //! any member ── Forward ─▶ owner ──── Forwarded ─▶ any member       write through an owner
+//! old owner ── Compare ──▶ new owner ─ Compared ──▶ old owner       move of partitions
 //! old owner ── HandOff ──▶ new owner ─ HandedOff ─▶ old owner       move of partitions
 //! owner ────── AntiEntropy ▶ owner                                  comparison of copies
 //! any member ── Scan ─────▶ replica ── Scanned ─▶ any member        page of many keys
@@ -31,6 +32,7 @@ use crate::model::error::RequestError;
 use crate::model::id::Epoch;
 use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{EventualReply, EventualRequest};
+use crate::model::ring::moves::PhaseId;
 use crate::model::time::Micros;
 use crate::model::version::{Clock, Object};
 
@@ -104,14 +106,14 @@ pub enum EventualMessage {
     /// Member to new owner: objects from partitions that you now own.
     HandOff {
         correlation: CorrelationId,
-        /// The epoch in which the copying began.
+        /// The epoch in which the present phase of the partition's move began.
         epoch: Epoch,
         objects: Vec<(Bytes, Object)>,
     },
     /// Member to new owner, after all objects: here is my partition clock, with a list of what I hold. A write that the
     /// clock covers but that is not in the list was deleted.
     HandOffClock {
-        /// The epoch in which the copying began.
+        /// The epoch in which the present phase of the partition's move began.
         epoch: Epoch,
         /// The clock, and what the sender holds in a range of the partition.
         versions: anti_entropy::Versions,
@@ -125,6 +127,21 @@ pub enum EventualMessage {
     // This variant belongs with `Stored`, but the position of a variant is part of the encoding.
     /// Replica to coordinator: the objects of several [`Self::Store`] are durable.
     StoredAll { correlations: Vec<CorrelationId> },
+    /// Member to new owner: compare your Merkle tree of this moving partition with mine.
+    Compare {
+        correlation: CorrelationId,
+        phase: PhaseId,
+        /// The hash of each bucket. Their number is a power of two.
+        hashes: Vec<u64>,
+        /// Writes to add to the receiver's partition clock first. The sender has handed over all that it holds of them.
+        seen: Clock,
+    },
+    /// New owner to member: in all other buckets, I hold the same values as you, and they are durable.
+    Compared {
+        correlation: CorrelationId,
+        /// The numbers of the buckets that differ, ascending.
+        differing: Vec<u32>,
+    },
 }
 
 /// Why a replica refused a coordinator's request. Nothing changed on the replica.
@@ -153,8 +170,8 @@ impl EventualMessage {
             Self::Fetched { .. } | Self::FetchedEqual { .. } => "fetched",
             Self::Forward { .. } => "forward",
             Self::Forwarded { .. } => "forwarded",
-            Self::HandOff { .. } | Self::HandOffClock { .. } => "hand_off",
-            Self::HandedOff { .. } => "handed_off",
+            Self::HandOff { .. } | Self::HandOffClock { .. } | Self::Compare { .. } => "hand_off",
+            Self::HandedOff { .. } | Self::Compared { .. } => "handed_off",
             Self::AntiEntropy(message) => message.name(),
             Self::Scanning(scan::Scanning::Scan { .. }) => "scan",
             Self::Scanning(scan::Scanning::Scanned { .. }) => "scanned",

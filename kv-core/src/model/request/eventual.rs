@@ -19,6 +19,9 @@ use crate::model::time::{Micros, Stamp};
 use crate::model::version::{Context, Dot};
 use watch::{ChangedKeys, WatchRequest};
 
+/// The maximum number of keys in a batch.
+pub const BATCH_KEYS_MAX: usize = 128;
+
 /// A request for the `eventual` keyspace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the names of plain fields say what they are")]

@@ -1,20 +1,9 @@
 //! The layout of a cluster: its members, and where the data of each keyspace belongs.
 //!
 //! A [`Layout`] is plain data with a version number, its *epoch*. Only [`crate::cluster`] creates new layouts, by
-//! applying the commands of the *metadata group*, a Raft group of some members. All other code asks the layout, with
-//! the methods in this file, which nodes own a partition of `eventual`, or replicate a shard of `strong` or `causal`.
-//!
-//! A change of the owners in `eventual` is a [`Move`] in two stages. A stage ends when every member has reported that
-//! it knows the epoch and has done its part:
-//!
-//! | stage | writes need a quorum of | reads count | a member reports when |
-//! | --- | --- | --- | --- |
-//! | [`Stage::Copy`] | old and new owners | old owners | it has handed over its objects |
-//! | [`Stage::Switch`] | old and new owners | new owners | it knows the epoch |
-//!
-//! Nodes do not learn of a new stage at the same moment. One may still read from the old owners while another already
-//! reads from the new ones. Both see every write, because a write needs a quorum of each set in both stages. A replica
-//! refuses messages from an epoch before its own.
+//! applying the commands of the *metadata group*, a Raft group of some members. All other code asks the layout which
+//! nodes replicate a shard of `strong` or `causal`, or own a partition of `eventual`. The methods for `eventual` are in
+//! [`super::moves`], because their answers depend on the move in progress.
 //!
 //! Some more terms:
 //!
@@ -31,6 +20,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use super::moves::{Move, Stage};
 use super::released_order::heapsort;
 use super::sharding::{Progress, Sharding, ShardingChange};
 use super::{PARTITIONS, Placement, Ring, position_of};
@@ -71,32 +61,6 @@ impl Member {
     /// The incarnation that a node writes into its own copy of the layout when its data folder has turned out to be
     /// outdated. It stays there until the cluster has admitted the node again, with a new incarnation.
     pub const GIVEN_UP: Incarnation = Incarnation(0);
-}
-
-/// The stages of a move.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Stage {
-    /// Members hand their objects over to the new owners.
-    Copy,
-    /// The new owners have every object, and reads switch over to them.
-    Switch,
-}
-
-/// A move of partitions to new owners.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Move {
-    /// The ring before the move.
-    pub ring: Ring,
-    /// The number of replicas before the move.
-    pub replicas: u64,
-    /// The [`Layout::ring_epoch`] of the ring before the move.
-    pub ring_epoch: Epoch,
-    /// The current stage.
-    pub stage: Stage,
-    /// The epoch in which this stage began. Members name it in their reports.
-    pub since: Epoch,
-    /// The members that have done their part of this stage.
-    pub done: BTreeSet<NodeId>,
 }
 
 /// The members of a cluster and what each of them owns, as of one epoch.
@@ -165,14 +129,6 @@ pub struct Loss {
     pub causal_shards: u64,
 }
 
-/// The ring whose owners count for reads during a move.
-struct ReadRing<'a> {
-    ring: &'a Ring,
-    replicas: u64,
-    /// The epoch in which members began to fill the ring.
-    epoch: Epoch,
-}
-
 /// A member's part in leading the shards, while [`Layout::preferred_leaders`] goes through them.
 #[derive(Clone, Copy, Default)]
 struct Leading {
@@ -222,104 +178,8 @@ impl ShardId {
     }
 }
 
-/// Who owns the partitions of `eventual`, and who counts for their reads and writes during a move.
+/// Members that have a new data folder.
 impl Layout {
-    /// The owners of a partition. The first is the preferred coordinator of its writes.
-    #[must_use]
-    pub fn owners(&self, partition: PartitionId) -> Vec<NodeId> {
-        let mut owners = self.ring.preference_list(partition, self.replicas);
-        owners.retain(|node| self.members.contains_key(node));
-        owners
-    }
-
-    /// The owners that a partition is moving away from, or `None` if they are the same as [`Self::owners`].
-    /// Nodes that have left the cluster or lost their data folder since then are not among them.
-    #[must_use]
-    pub fn old_owners(&self, partition: PartitionId) -> Option<Vec<NodeId>> {
-        let moving = self.moving.as_ref()?;
-        let mut old = moving.ring.preference_list(partition, moving.replicas);
-        old.retain(|node| self.is_member_since(*node, moving.ring_epoch));
-
-        let new = self.owners(partition);
-        let is_same = old.len() == new.len() && old.iter().all(|node| new.contains(node));
-        if is_same || old.is_empty() { None } else { Some(old) }
-    }
-
-    /// The nodes whose answers count for a read of a partition. These *readers* are replicas, not clients.
-    #[must_use]
-    pub fn readers(&self, partition: PartitionId) -> Vec<NodeId> {
-        let copying = self.moving.as_ref().is_some_and(|moving| moving.stage == Stage::Copy);
-        if copying && let Some(old) = self.old_owners(partition) {
-            return old;
-        }
-        self.filled_owners(partition)
-    }
-
-    /// While a partition moves, the owners that are not the [readers](Self::readers) in this stage: the new owners
-    /// during `Copy`, and the old ones during `Switch`. Another node may be one stage apart, and read from them. So
-    /// what a read returns must be on a quorum of these owners too.
-    #[must_use]
-    pub fn other_readers(&self, partition: PartitionId) -> Option<Vec<NodeId>> {
-        let old = self.old_owners(partition)?;
-        match self.moving.as_ref()?.stage {
-            Stage::Copy => Some(self.filled_owners(partition)),
-            Stage::Switch => Some(old),
-        }
-    }
-
-    /// The owners that hold their part of the ring, or are just receiving it.
-    ///
-    /// An owner is left out if its data folder was replaced after the ring was made. Such an owner gets writes, but its
-    /// answers to reads do not count.
-    #[must_use]
-    pub fn filled_owners(&self, partition: PartitionId) -> Vec<NodeId> {
-        let mut owners = self.ring.preference_list(partition, self.replicas);
-        owners.retain(|node| self.is_member_since(*node, self.ring_epoch));
-        owners
-    }
-
-    /// All nodes that a write in a partition is sent to.
-    #[must_use]
-    pub fn writers(&self, partition: PartitionId) -> Vec<NodeId> {
-        let mut all = self.owners(partition);
-        for node in self.old_owners(partition).unwrap_or_default() {
-            if !all.contains(&node) {
-                all.push(node);
-            }
-        }
-        all
-    }
-
-    /// How many of [`Self::readers`] must answer a read with these quorums. Usually that is the read quorum.
-    ///
-    /// While a move reduces the number of replicas, reads still use the larger set of old owners. If the quorums are
-    /// meant to overlap, more of those must answer. For example, from 5 to 3 replicas with W = 2, a read needs 4 old
-    /// owners.
-    #[must_use]
-    pub fn answers_needed_for_read(&self, read_quorum: u64, write_quorum: u64) -> u64 {
-        let copying = self.moving.as_ref().filter(|moving| moving.stage == Stage::Copy);
-        let replicas_before = copying.map_or(0, |moving| moving.replicas);
-        let quorums_overlap = read_quorum + write_quorum > self.replicas;
-        if quorums_overlap && replicas_before > self.replicas {
-            // A write may be on only W of the old owners. With 5 owners and W = 2, three may lack it, so any four
-            // answers include one that has it.
-            let overlapping_quorum = (replicas_before + 1).saturating_sub(write_quorum);
-            read_quorum.max(overlapping_quorum)
-        } else {
-            read_quorum
-        }
-    }
-
-    /// Whether a member has come back as a new incarnation, and its partitions are still being filled.
-    #[must_use]
-    pub fn is_refilling(&self, node: NodeId) -> bool {
-        let Some(ReadRing { ring, replicas, epoch }) = self.read_ring() else { return false };
-        let was_admitted_later = self.members.get(&node).is_some_and(|member| epoch < member.since);
-        let is_owner =
-            |partition| ring.preference_list(PartitionId(partition), replicas).contains(&node);
-        was_admitted_later && (0..ring.partitions()).any(is_owner)
-    }
-
     /// Whether most replicas in a node's shard of `causal` are refilling, and the node has not finished copying the
     /// writes that other members still hold.
     #[must_use]
@@ -336,35 +196,9 @@ impl Layout {
         shards.iter().any(|shard| shard.contains(&node) && is_mostly_refilling(shard))
     }
 
-    /// Whether most owners of a partition are gone or refilling, and at least one is refilling. A read may then miss a
-    /// key that exists only in the outdated folder of such an owner, which has yet to hand it over.
-    #[must_use]
-    pub fn may_lack_keys(&self, partition: PartitionId) -> bool {
-        let Some(ReadRing { ring, replicas, epoch }) = self.read_ring() else { return false };
-        let mut lost = ring.preference_list(partition, replicas);
-        let owners = lost.len();
-        lost.retain(|node| !self.is_member_since(*node, epoch));
-
-        let is_any_refilling = lost.iter().any(|node| self.members.contains_key(node));
-        2 * lost.len() > owners && is_any_refilling
-    }
-
-    /// The ring whose owners count for reads in the current stage of a move. `None` if nothing moves.
-    fn read_ring(&self) -> Option<ReadRing<'_>> {
-        let moving = self.moving.as_ref()?;
-        Some(match moving.stage {
-            Stage::Copy => {
-                ReadRing { ring: &moving.ring, replicas: moving.replicas, epoch: moving.ring_epoch }
-            }
-            Stage::Switch => {
-                ReadRing { ring: &self.ring, replicas: self.replicas, epoch: self.ring_epoch }
-            }
-        })
-    }
-
     /// Whether a node is a member, and has been one with its present data folder since `epoch` or earlier. Only then
     /// does it hold its part of the ring of that epoch.
-    fn is_member_since(&self, node: NodeId, epoch: Epoch) -> bool {
+    pub(super) fn is_member_since(&self, node: NodeId, epoch: Epoch) -> bool {
         self.members.get(&node).is_some_and(|member| member.since <= epoch)
     }
 }
@@ -674,16 +508,7 @@ impl Layout {
         if !leaving.is_empty() {
             parts.push(format!("{} is being removed", leaving.join(", ")));
         }
-        if let Some(moving) = &self.moving {
-            let done = moving.done.len();
-            let all = count(self.members.len(), "member");
-            parts.push(match moving.stage {
-                Stage::Copy => {
-                    format!("{done} of {all} have copied their keys to new owners")
-                }
-                Stage::Switch => format!("{done} of {all} are using the new owners"),
-            });
-        }
+        parts.extend(self.progress_of_move());
         if shards > 0 {
             parts.push(format!("{shards} of {} are moving", count(self.shards.len(), "shard")));
         }
@@ -701,7 +526,10 @@ impl Layout {
                 && ring.partitions() == self.ring.partitions()
         };
 
+        let mut moving_partitions = self.moving.iter().flat_map(Move::partitions);
+
         rings.into_iter().flatten().all(is_valid)
+            && moving_partitions.all(|(partition, _)| partition.0 < self.ring.partitions())
             && self.epoch <= EPOCH_MAX
             && Setting::Replicas.check(self.replicas).is_ok()
             && !self.members.is_empty()
@@ -735,6 +563,11 @@ impl Layout {
             invariant!(
                 (self.ring_epoch..=self.epoch).contains(&moving.since),
                 "reports about an earlier ring do not count for a move"
+            );
+            invariant!(
+                !matches!(moving.stage, Stage::ByPartition(_))
+                    || ClusterVersion::PARTITION_MOVES <= self.version,
+                "partitions move by themselves only if all members know how"
             );
         }
 

@@ -22,9 +22,17 @@ pub struct UncheckedStart<'a> {
     pub id: u64,
     /// The nodes that have checked the folder and found nothing missing.
     pub(super) witnesses: &'a BTreeMap<NodeId, Incarnation>,
+    /// The members that have yet to check the folder.
+    pub(super) awaited: &'a BTreeMap<NodeId, Incarnation>,
 }
 
 impl UncheckedStart<'_> {
+    /// Whether a member has yet to check the folder, and so may know of a write that the folder has lost.
+    #[must_use]
+    pub fn awaits(self, member: NodeId) -> bool {
+        self.awaited.contains_key(&member)
+    }
+
     /// The number from which the provisional actor of a write is derived. `receivers` are the nodes that store it.
     ///
     /// The number is a hash of the witnesses among the receivers, or else of one other witness. Without any witness, it

@@ -26,6 +26,7 @@ use super::{End, Env, NO_DELAY, RETRY_PAUSE, Slot, Step};
 use crate::model::id::{NodeId, PartitionId};
 use crate::model::request::eventual::EventualRequest;
 use crate::model::request::eventual::watch::{ChangedKeys, Cursor, FeedPosition, WatchRequest};
+use crate::model::ring::quorums::CountedOwners;
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::primitives::injected_bugs::{Bug, is_injected};
@@ -319,11 +320,16 @@ fn can_do_without(env: &Env<'_>, missing: &BTreeSet<NodeId>) -> bool {
     }
 
     let write_quorum = env.settings.get(Setting::WriteQuorum) as usize;
-    (0..env.layout.ring.partitions()).all(|partition| {
-        let owners = env.layout.owners(PartitionId(partition));
+    let has_enough = |owners: &[NodeId]| {
         let missing_owners = owners.iter().filter(|owner| missing.contains(owner)).count();
         // With 3 owners, 2 missing ones are too many if W is 1 or 2, and 3 if W is 3.
         let too_many = write_quorum.clamp(owners.len().div_ceil(2), owners.len());
         missing_owners < too_many
+    };
+
+    (0..env.layout.ring.partitions()).all(|partition| {
+        let CountedOwners { readers, others, .. } =
+            env.layout.counted_owners(PartitionId(partition));
+        has_enough(&readers) && (others.is_empty() || has_enough(&others))
     })
 }

@@ -232,6 +232,9 @@ pub(super) fn await_copies(client: &CommandClient) -> Result<(), Exit> {
 
         report_progress(&list, &mut reported);
         if list.members.iter().any(|member| !member.alive) {
+            tell(
+                "some keys may still lack copies; kv status says \"healthy\" once all have arrived",
+            );
             return Ok(());
         }
         thread::sleep(POLL_INTERVAL);

@@ -31,12 +31,12 @@ const METADATA_SERVICE: usize = 3;
 
 /// The reads or the writes of one partition or shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Part {
+pub(super) struct Part {
     /// A position in [`Diagnosis::services`].
-    service: usize,
+    pub(super) service: usize,
     /// The number of the partition or shard.
     number: u64,
-    is_write: bool,
+    pub(super) is_write: bool,
 }
 
 /// Breaks the same healthy cluster in several random ways. Each time, asks for a diagnosis, and then stops a member.
@@ -120,7 +120,7 @@ fn break_something(cluster: &mut Cluster) -> Verdict<u16> {
 }
 
 /// Lets the cluster notice its faults. Returns the parts that then serve a request through some node.
-fn working_parts(cluster: &mut Cluster) -> Verdict<BTreeSet<Part>> {
+pub(super) fn working_parts(cluster: &mut Cluster) -> Verdict<BTreeSet<Part>> {
     cluster.run_for(cluster.millis(20_000).plus_latencies(60));
     let mut working = BTreeSet::new();
     let Ok(layout) = cluster.layout() else { return Ok(working) };

@@ -113,6 +113,17 @@ pub(crate) fn ring(run: &RunState<'_>) -> Ring {
         }
     }
 
+    // The playground shows a move as it happens. The book's figures show where it leads.
+    if keyspace == Keyspace::Eventual && cluster.is_whole() {
+        for (partition, arc) in (0..).map(PartitionId).zip(&mut arcs) {
+            if is_on_its_way(cluster, layout, partition) {
+                arc.owners = cluster.indices(&layout.readers(partition));
+                arc.moved = false;
+                arc.taken_from = None;
+            }
+        }
+    }
+
     let load = |node| Load {
         node,
         keys: keys_of(node, &arcs),
@@ -135,6 +146,24 @@ pub(crate) fn ring(run: &RunState<'_>) -> Ring {
         arcs,
         moving: !layout.is_settled(),
     }
+}
+
+/// Whether a new owner of a partition still lacks keys. The layout alone tells that late, because senders report many
+/// partitions at once.
+fn is_on_its_way(cluster: &Cluster, layout: &Layout, partition: PartitionId) -> bool {
+    if !layout.awaits_copy(partition) {
+        return false;
+    }
+
+    let key_counts = |owners: Vec<NodeId>| {
+        cluster.indices(&owners).into_iter().map(|node| cluster.keys_in(node, partition))
+    };
+    let old_owners = layout.readers(partition);
+    let mut new_owners = layout.owners(partition);
+    new_owners.retain(|owner| !old_owners.contains(owner));
+
+    let complete = key_counts(old_owners).max().unwrap_or(0);
+    key_counts(new_owners).any(|keys| keys < complete)
 }
 
 /// The members of a layout that are not leaving.

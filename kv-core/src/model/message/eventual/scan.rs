@@ -52,7 +52,7 @@ pub struct ScanRange {
     pub end: u16,
     /// Only keys with this prefix belong to the range.
     pub prefix: Bytes,
-    /// The maximum number of objects to return.
+    /// The maximum number of objects to return, apart from tombstones.
     pub limit: u32,
     /// Whether the values are wanted, too.
     pub values: bool,

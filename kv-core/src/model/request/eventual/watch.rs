@@ -298,7 +298,7 @@ impl Cursor {
 }
 
 fn owners_by_partition(layout: &Layout) -> impl Iterator<Item = Vec<NodeId>> {
-    (0..layout.ring.partitions()).map(|at| layout.owners(PartitionId(at)))
+    (0..layout.ring.partitions()).map(|at| layout.serving_owners(PartitionId(at)))
 }
 
 /// Identifies the current assignment of partitions to owners, by the epoch in which it began. `None` during a move.

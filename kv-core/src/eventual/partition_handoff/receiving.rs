@@ -1,4 +1,5 @@
-//! How the new owner of a partition adopts the partition clock of a member that has handed over all its objects.
+//! The receiver's side of a [transfer](super::transfer): it compares Merkle trees, and adopts the sender's partition
+//! clock.
 //!
 //! A *partition clock* says which writes of a partition a node has seen. It *covers* those writes.
 //!
@@ -16,20 +17,59 @@ use core::task::Poll;
 
 use bytes::Bytes;
 
-use super::{BATCH_OBJECTS, is_copying_since};
 use crate::eventual::Env;
 use crate::eventual::replica::changes::{Changes, ClockChange};
-use crate::eventual::replica::merkle::Summary;
-use crate::eventual::replica::{Page, Replica};
+use crate::eventual::replica::merkle::{Summary, is_valid_bucket_count};
+use crate::eventual::replica::{OBJECTS_PER_STEP, Page, Replica};
 use crate::model::id::{Epoch, NodeId};
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::eventual::anti_entropy::{Covered, Versions};
-use crate::model::version::{Dot, Object};
+use crate::model::ring::moves::PhaseId;
+use crate::model::version::{Clock, Dot, Object};
 use crate::storage::Waits;
 
 /// The most messages whose progress is kept. If there are more, the oldest begins again with its first page.
 const MESSAGES_MAX: usize = 256;
+
+/// Adopts the clock `seen`, and tells the sender which buckets of a moving partition differ from its `hashes`. Sends
+/// nothing if the node does not know of this phase, or cannot adopt the clock now. The sender then asks again.
+pub(in crate::eventual) fn compare(
+    env: &mut Env<'_>,
+    replica: &mut Replica,
+    from: NodeId,
+    correlation: CorrelationId,
+    phase: PhaseId,
+    hashes: &[u64],
+    seen: &Clock,
+) {
+    let partition = phase.partition;
+    if !is_current(env, phase) || !is_valid_bucket_count(hashes.len()) {
+        return;
+    }
+
+    let differing = match replica.trees().get(partition) {
+        Some(tree) => tree.differing_buckets(hashes),
+        // Without a tree, any bucket may differ. The cause may be damage, so lost objects must not become deleted ones.
+        None if seen.is_empty() => (0..hashes.len() as u32).collect(),
+        None => return,
+    };
+    if !seen.is_empty() {
+        replica.add_to_stored_clock(env, partition, seen);
+        if !replica.stored_clock_includes(partition, seen) {
+            return; // The disk is full.
+        }
+    }
+
+    env.out.send(from, None, env.store.end(), EventualMessage::Compared { correlation, differing });
+}
+
+/// Whether the move of a partition is in this phase. Only then does a node keep all that a sender gives it. Before, it
+/// would believe that it does not own the partition, and would remove the objects again.
+pub(in crate::eventual) fn is_current(env: &Env<'_>, phase: PhaseId) -> bool {
+    phase.partition.0 < env.layout.ring.partitions()
+        && env.layout.sending_since(phase.partition) == Some(phase.since)
+}
 
 /// The messages with clocks that are partly handled.
 #[derive(Clone, Debug, Default)]
@@ -55,7 +95,7 @@ struct ClockMessageId {
 
 impl ArrivingClocks {
     /// Adopts the clock in `versions` and confirms it to the sender, unless the disk prevents that for now. `epoch`
-    /// names the move of partitions for which the clock was sent.
+    /// names the phase of the move for which the clock was sent.
     pub(in crate::eventual) fn on_clock(
         &mut self,
         env: &mut Env<'_>,
@@ -67,21 +107,18 @@ impl ArrivingClocks {
     ) {
         let correlation = versions.correlation;
         // The message names the range of keys for which its list is complete. Otherwise, a missing key proves nothing.
-        let Some(mut listed_range) = versions.covers.take() else { return };
+        let Some(mut remaining_keys) = versions.covers.take() else { return };
 
-        let is_for_current_move = is_copying_since(env.layout, epoch);
-        let does_partition_exist = versions.partition.0 < env.layout.ring.partitions();
-        if !is_for_current_move || !does_partition_exist {
+        let phase = PhaseId { partition: versions.partition, since: epoch };
+        if !is_current(env, phase) || !is_valid_bucket_count(remaining_keys.buckets as usize) {
             return;
         }
 
         // If this message was handled before and had to wait for the disk, continue at the page where it stopped.
         let message = ClockMessageId { from, epoch, correlation };
         if let Some(progress) = self.take_progress(message) {
-            listed_range.start = progress.next_key;
+            remaining_keys.start = progress.next_key;
         }
-        let mut remaining_keys =
-            Covered { end: listed_range.end, ..Covered::all_from(listed_range.start) };
 
         // Adopting the clock is safe only if this node still holds the objects that the member sent before the clock.
         // The check of the epoch ensures this: had this node lost its disk since, the copying would have begun anew, in
@@ -123,7 +160,7 @@ fn adopt(
 
     loop {
         // Pages get smaller if this message has had to wait for the disk many times.
-        let limit = waits.step_size(env.settings.limit(BATCH_OBJECTS));
+        let limit = waits.step_size(env.settings.limit(OBJECTS_PER_STEP));
         let page = replica.read_range(env, partition, remaining_keys, limit, waits);
         let Poll::Ready(Some(Page { objects: mine, next })) = page else { return false };
 
