@@ -41,6 +41,8 @@ pub(crate) enum Bench {
     },
     /// The eventual keyspace compared with etcd and Redis, with three nodes each on this machine.
     Eventual(Passed),
+    /// The traffic of joins, removals and resharding, compared with the data that gets a new owner.
+    Growing(Passed),
     /// Import and restore of many small keys, compared with a loop of batches.
     Import(Passed),
     /// Each keyspace, the proxy and etcd with up to ten times the clients that saturate them.
@@ -65,6 +67,7 @@ pub(crate) fn run(what: Bench) -> Result<()> {
         Bench::Causal(passed) => clusters("causal", &passed.options),
         Bench::Counts { update } => counts(update),
         Bench::Eventual(passed) => clusters("eventual", &passed.options),
+        Bench::Growing(passed) => clusters("growing", &passed.options),
         Bench::Import(passed) => clusters("import", &passed.options),
         Bench::Overload(passed) => clusters("overload", &passed.options),
         Bench::Page => {

@@ -27,6 +27,7 @@
 //! | `load.rs` | runs many clients and measures them |
 //! | `mixes.rs` | chooses keys as YCSB does |
 //! | `slow_reads.rs` | delays the reads of files |
+//! | `quota.rs` | limits the processor time of a node |
 //! | `lasting.rs`, `timeline.rs`, `plot.rs` | run the main comparison, record it over time, and draw it |
 //! | `history.rs` | makes kv and etcd keep the same history in the main comparison |
 //! | `failover.rs`, `queue.rs` | measure the last two rows of the main comparison |
@@ -41,6 +42,7 @@ mod backup;
 mod capacity;
 mod client;
 mod failover;
+mod growing;
 mod history;
 mod import;
 mod lasting;
@@ -52,6 +54,7 @@ mod overload;
 mod plot;
 mod proxy;
 mod queue;
+mod quota;
 mod rounds;
 mod scaling;
 mod servers;
@@ -110,6 +113,7 @@ async fn measure(plan: &Plan, options: &Options) -> Result<()> {
         Benchmark::Overload { target, bytes } => overload::run(target, *bytes, options).await?,
         Benchmark::Capacity { gigabytes } => capacity::run(*gigabytes, options).await?,
         Benchmark::Backup => backup::run(options).await?,
+        Benchmark::Growing => growing::run(options).await?,
         Benchmark::Import => import::run(options)?,
         Benchmark::Scaling { nodes, keys } => scaling::run(nodes, keys, options).await?,
     }

@@ -15,7 +15,7 @@ use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 
 use crate::load::{Data, OperationMix};
 use crate::servers::System;
-use crate::{backup, lasting, mixes, overload, slow_reads};
+use crate::{backup, growing, lasting, mixes, overload, slow_reads};
 
 /// The memory budget in MiB for the benchmarks whose data must outgrow it.
 const SMALL_BUDGET_MIB: u32 = 256;
@@ -134,6 +134,8 @@ pub(crate) enum Benchmark {
     Capacity { gigabytes: u64 },
     /// Backup, restore and recovery, with 1 GiB in the strong keyspace
     Backup,
+    /// The traffic of joins, removals and resharding, in all keyspaces
+    Growing,
     /// kv import and kv restore of 100,000 small keys, compared with a loop of batches
     Import,
     /// How costs grow
@@ -163,6 +165,10 @@ pub(crate) struct Comparison {
     /// Also measure nine nodes of kv, with as many clients per node
     #[arg(long, group = "in_rounds")]
     pub(crate) nine_nodes: bool,
+    /// Limit each node to this share of one processor; needs root
+    #[arg(long, requires = "nine_nodes", value_name = "PERCENT")]
+    #[arg(value_parser = clap::value_parser!(u32).range(2..=100))]
+    pub(crate) quota: Option<u32>,
     /// Add this much time to each round trip between nodes
     #[arg(long, group = "in_rounds", value_name = "MS")]
     pub(crate) round_trip: Option<u64>,
@@ -282,6 +288,8 @@ impl Options {
         let comparison = self.comparison();
         if matches!(self.benchmark, Benchmark::Backup) {
             backup::DATA
+        } else if matches!(self.benchmark, Benchmark::Growing) {
+            growing::DATA
         } else if comparison.slow_reads {
             slow_reads::DATA
         } else if comparison.mixes {

@@ -221,7 +221,10 @@ pub(crate) async fn start(system: System, options: &Options) -> Result<Side> {
     load::fill(&connector, options.data()).await?;
     eprintln!("{}: filled in {:.1} s", system.name(), begin.elapsed().as_secs_f64());
 
-    // Reads become slow only now, so that filling does not wait for them.
+    // Nodes and reads become slow only now, so that filling does not wait for them.
+    if let Some(percent) = options.comparison().quota {
+        cluster.impose_quota(percent)?;
+    }
     if let Some(slow_reads) = &cluster.slow_reads {
         slow_reads.begin()?;
     }

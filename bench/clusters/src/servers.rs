@@ -17,6 +17,7 @@ use clap::ValueEnum;
 use kv_native::local::relay::{self, Link};
 use kv_native::local::{Log, Process, Signal, cluster_list, name_at, retry};
 
+use crate::quota::Quota;
 use crate::slow_reads::SlowReads;
 use crate::{Options, backup};
 
@@ -74,6 +75,8 @@ pub(crate) struct Cluster {
     /// The addresses of the nodes for clients, as `HOST:PORT`.
     pub(crate) addresses: Vec<String>,
     children: Vec<Process>,
+    /// The limits on the processor time of the nodes, with `--quota`.
+    quotas: Vec<Quota>,
     /// The memory budget of each of kv's processes in MiB, unless they have the default.
     budget: Option<u32>,
     /// The time that is added to each round trip between nodes.
@@ -173,6 +176,29 @@ impl Cluster {
         self.launch(System::Kv, program)
     }
 
+    /// Starts a further node of kv, which joins through the newest one.
+    pub(crate) fn join(&mut self, program: &Path) -> Result<()> {
+        let index = self.addresses.len();
+        let address = free_addresses(1)?.remove(0);
+
+        let mut command = Command::new(program);
+        command.args(["node", "--log", "warn", "--name", &name_at(index)]);
+        command.args(["--join", &self.addresses[index - 1], "--listen", &address]);
+        command.arg("--data").arg(self.folder.join((index + 1).to_string()));
+        self.spawn(&command)?;
+
+        self.addresses.push(address);
+        Ok(())
+    }
+
+    /// Limits each node to this share of one processor.
+    pub(crate) fn impose_quota(&mut self, percent: u32) -> Result<()> {
+        for process in self.processes() {
+            self.quotas.push(Quota::impose(process, percent)?);
+        }
+        Ok(())
+    }
+
     /// Kills the node at this index of the addresses.
     pub(crate) fn kill(&mut self, node: usize) {
         self.children[node].signal(Signal::KILL);
@@ -214,6 +240,7 @@ impl Cluster {
             folder,
             addresses: free_addresses(NODES)?,
             children: Vec::new(),
+            quotas: Vec::new(),
             budget: None,
             round_trip: None,
             slow_reads: None,

@@ -24,15 +24,18 @@ const PER_SECOND: Pick = |numbers| Some(numbers.per_second);
 const P50: Pick = |numbers| Some(numbers.p50);
 const P99: Pick = |numbers| Some(numbers.p99);
 const SERVER_PROCESSOR: Pick = |numbers| Some(numbers.server_processor);
+/// One busy processor uses 1,000,000 microseconds per second, so 10,000 are one percent.
+const SERVER_PERCENT: Pick = |numbers| Some(numbers.server_processor * numbers.per_second / 1e4);
 const CACHED_P99: Pick = |numbers| numbers.cached_p99;
 const ELECTIONS: Pick = |numbers| numbers.elections;
 
 /// The values that are shown for each row, with their names.
-const VALUES: [(&str, Pick); 9] = [
+const VALUES: [(&str, Pick); 10] = [
     ("per second", PER_SECOND),
     ("p50 ms", P50),
     ("p99 ms", P99),
     ("servers' processor time, µs each", SERVER_PROCESSOR),
+    ("servers' use of one processor, %", SERVER_PERCENT),
     ("serial tasks' time, µs each", |numbers| numbers.serial),
     ("clients' processor time, µs each", |numbers| Some(numbers.client_processor)),
     ("failed, share", |numbers| Some(numbers.failed)),
