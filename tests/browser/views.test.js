@@ -57,8 +57,8 @@ test('a memtable becomes a table with a Bloom filter, and only memory is lost wi
   page,
   open,
 }) => {
-  // Founding a larger cluster can already fill a memtable.
-  await open('#scene/3/5eed');
+  // Founding a cluster of several servers can already fill a memtable.
+  await open('#scene/1/5eed');
   await choose(page, 'Storage');
   await expect(diagram(page)).toContainText('None yet');
   await button(page, 'Fill and flush').click();
