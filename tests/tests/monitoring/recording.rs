@@ -23,7 +23,8 @@ fn the_recording_survives_a_kill_and_has_no_keys_values_or_passwords() {
         cluster.nodes[0].put("/v1/auth/users/ann", user.as_bytes()).is(200)
     });
     // A record keeps only so many events, and those of the founding may fill the first one.
-    wait_for_text("link to n2 is up", || cluster.nodes[0].get("/v1/cluster/recording").text());
+    let recorded = || cluster.nodes[0].get("/v1/cluster/recording").json()["moments"].to_string();
+    wait_for_text("link to n2 is up", recorded);
     cluster.nodes[1..].iter_mut().for_each(|node| node.kill());
     eventually("a write fails", || put(&cluster, "eventual").is(503));
     let node = &mut cluster.nodes[0];
