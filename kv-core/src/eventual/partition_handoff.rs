@@ -87,7 +87,7 @@ impl HandOff {
         let me = replica.id();
         self.note_admission(env, me);
 
-        let to_report = layout.moving.as_ref().filter(|_| layout.awaits_all_members());
+        let to_report = if layout.awaits_all_members() { layout.moving.as_ref() } else { None };
         self.stage = to_report.map(|moving| StageToReport {
             since: moving.since,
             awaits_duties: moving.stage == Stage::Copy,

@@ -119,10 +119,13 @@ impl Topology {
             if layout.moving.is_some() { each_partition(nodes) } else { Vec::new() }
         };
 
-        let all_partitions = (0..layout.ring.partitions()).map(PartitionId);
-        let while_moving = all_partitions.filter(|_| layout.moving.is_some());
-        let counted =
-            Vec::from_iter(while_moving.map(|partition| layout.counted_owners(partition)));
+        let mut counted = Vec::new();
+        if layout.moving.is_some() {
+            for partition in (0..layout.ring.partitions()).map(PartitionId) {
+                counted.push(layout.counted_owners(partition));
+            }
+        }
+
         let also_counted = |counted: &CountedOwners<NodeId>| AlsoCounted {
             others: positions_of(&mut counted.others.iter()),
             reserve: positions_of(&mut counted.reserve.iter()),

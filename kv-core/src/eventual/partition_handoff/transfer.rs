@@ -108,9 +108,9 @@ struct Request {
 pub(in crate::eventual) enum Answer {
     /// These buckets differ.
     Differing(Vec<u32>),
-    /// It lacks the objects of these keys.
+    /// The receiver lacks the objects of these keys.
     Missing(Vec<Bytes>),
-    /// It has stored the objects or the clock.
+    /// The receiver has stored the objects or the clock.
     Stored,
 }
 

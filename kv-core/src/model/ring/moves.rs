@@ -259,7 +259,7 @@ impl Layout {
         }
     }
 
-    /// Those of the former owners that are still members, with the same data folder.
+    /// The former owners that are still members, with the same data folder.
     pub(crate) fn intact(&self, former: FormerOwners) -> Vec<NodeId> {
         let FormerOwners { mut nodes, epoch, .. } = former;
         nodes.retain(|node| self.is_member_since(*node, epoch));
