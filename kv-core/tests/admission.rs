@@ -5,7 +5,7 @@ mod pool;
 use kv_core::model::auth::KeyRange;
 use kv_core::model::error::{RequestError, Unavailable, Unknown};
 use kv_core::model::id::{NodeId, ShardId};
-use kv_core::model::request::eventual::{Basis, EventualRequest, QuorumOptions};
+use kv_core::model::request::eventual::{Basis, EventualRequest, QuorumOptions, ScanRequest};
 use kv_core::model::request::strong::{Freshness, Range, StrongReply, StrongRequest};
 use kv_core::model::request::{Reply, ReplyLimit, Request};
 use kv_core::model::time::{Micros, Mono};
@@ -84,6 +84,56 @@ fn a_small_read_is_admitted_while_large_ones_fill_the_window() {
     assert_eq!(read.limit(), REPLY_LIMIT_MIN);
     assert!(!fill(admission, &read, Mono(0)).is_empty());
     assert_eq!(read.next(&RequestError::Busy, Mono(0)), None);
+}
+
+fn scan() -> Attempts {
+    let request = ScanRequest { limit: 100, values: true, ..ScanRequest::default() };
+    Attempts::new(EventualRequest::Scan(request).into(), RetryPolicy::None, TIMEOUT, Mono(0))
+}
+
+/// Lets scans end with pages of these sizes. Returns how many of the pages have exceeded the guess.
+fn pages_beyond_the_guess(admission: &mut Admission<()>, sizes: impl Iterator<Item = u32>) -> u32 {
+    let ticket = scan().ticket().unwrap();
+    let mut beyond = 0;
+    for bytes in sizes {
+        let limit = admission.guess(ticket.gate).unwrap_or(REPLY_LIMIT_MIN);
+        beyond += u32::from(limit.0 < bytes);
+
+        let Decision::Granted(place) = admission.enter(&Client::Own, ticket, Mono(0), || ()) else {
+            panic!("the window is empty");
+        };
+        assert!(admission.leave(&place, Some(bytes.into()), Mono(0)).is_empty());
+    }
+    beyond
+}
+
+#[test]
+fn few_pages_of_varying_sizes_are_read_twice_and_large_ones_are_forgotten() {
+    let admission = &mut Admission::default();
+    let varying = (0..1_000_u32).map(|number| (1 + number * number % 101) * 1_000);
+    let read_twice = pages_beyond_the_guess(admission, varying);
+    assert!(read_twice < 100, "{read_twice} of 1,000");
+
+    assert_eq!(pages_beyond_the_guess(admission, [1_000; 200].into_iter()), 0);
+    assert_eq!(admission.guess(scan().gate().unwrap()), None);
+}
+
+#[test]
+fn a_scan_that_needs_a_larger_limit_may_wait_where_a_new_one_is_refused() {
+    let admission = &mut Admission::default();
+    let mut enter_at = |attempts: &Attempts, millis| {
+        let now = Mono(0) + Micros::from_millis(millis);
+        admission.enter(&Client::Own, attempts.ticket().unwrap(), now, || ()).map(drop)
+    };
+    while enter_at(&scan(), 0) != Decision::Queued {}
+
+    let mut continued = scan();
+    continued.on_admitted(Mono(0));
+    let too_large = Unavailable::ReplyTooLarge { bytes: 50_000 }.into();
+    assert_eq!(continued.next(&too_large, Mono(400_000)), Some(Retry::Now));
+
+    assert_eq!(enter_at(&scan(), 400), Decision::Refused);
+    assert_eq!(enter_at(&continued, 400), Decision::Queued);
 }
 
 #[test]

@@ -57,9 +57,8 @@ def scan_all(client, scan):
     while True:
         page = call(client, scan, prefix="app/", limit=1, **options).parsed
         for record in page.records:
-            [value] = record.values_base64 if scan is api.eventual_scan else [record.value_base64]
             assert unquote(record.key) not in found, f"{record.key} was listed twice"
-            found[unquote(record.key)] = base64.b64decode(value)
+            found[unquote(record.key)] = base64.b64decode(record.value_base64)
         if page.next_ is None:
             return found
         options = {"cursor": page.next_}

@@ -161,10 +161,7 @@ fn a_node_lists_the_keys_that_it_stores() {
     }
     assert_eq!(scan(node, "values=false").len(), count + 1);
     let page = node.get("/v1/eventual/keys?prefix=other").expect(200).json();
-    assert_eq!(
-        page,
-        json!({"records": [{"key": "other", "value_base64": "dg==", "values_base64": ["dg=="]}], "next": null})
-    );
+    assert_eq!(page, json!({"records": [{"key": "other", "value_base64": "dg=="}], "next": null}));
     node.get("/v1/eventual/keys?limit=0").says(400, "limit must be a positive integer");
     node.get("/v1/eventual/keys?read=linearizable").expect(400);
 }
@@ -309,11 +306,8 @@ fn a_watch_continues_on_another_node_until_all_owners_have_restarted() {
     for key in ["other", "cart"] {
         put(&cluster.nodes[1], &format!("/v1/eventual/keys/{key}"), "", b"milk").expect(200);
     }
-    let event = events.find(|event| event.data["values_base64"].is_array()).unwrap();
-    assert_eq!(
-        event.data,
-        json!({ "key": "cart", "value_base64": "bWlsaw==", "values_base64": ["bWlsaw=="] })
-    );
+    let event = events.find(|event| event.data["value_base64"].is_string()).unwrap();
+    assert_eq!(event.data, json!({ "key": "cart", "value_base64": "bWlsaw==" }));
 
     cluster.nodes[0].kill();
     cluster.nodes[1].delete("/v1/eventual/keys/cart").expect(200);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use kv_tests::{Answer, Cluster, NodeProcess, call, eventually, new_secret};
+use kv_tests::{Answer, Cluster, Events, NodeProcess, call, eventually, new_secret, wait_for};
 use serde_json::json;
 
 /// Fifty years.
@@ -40,6 +40,32 @@ fn the_folders_and_backups_of_all_supported_releases_open() {
             check(restored.start().wait_healthy());
         }
     }
+}
+
+#[test]
+fn scans_and_watches_repeat_their_values_for_an_earlier_proxy_until_the_upgrade_is_finalized() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut node = with_secret(folder.path(), "n1");
+    copy(&fixtures().join(EARLIER).join("data"), &node.data);
+    node.start().wait_healthy();
+
+    let token = format!("Bearer {}", log_in(&node));
+    let headers = [("Authorization", token.as_str())];
+    let scanned_and_watched = || {
+        let path = "/v1/eventual/keys?prefix=city";
+        let page = eventually(path, || node.call("GET", path, &headers, b"").is(200));
+        let mut watch = Events::open(&node, "/v1/eventual/watch?prefix=city&current=1", &headers);
+        [page.json()["records"][0].take(), watch.next_data().data]
+    };
+
+    let twice = json!({ "key": "city", "value_base64": "TGlzYm9u", "values_base64": ["TGlzYm9u"] });
+    assert_eq!(scanned_and_watched(), [twice.clone(), twice]);
+
+    eventually("the upgrade ends", || {
+        node.call("POST", "/v1/upgrade/finalize", &headers, b"").is(200)
+    });
+    let once = json!({ "key": "city", "value_base64": "TGlzYm9u" });
+    wait_for("the values come once", [once.clone(), once], scanned_and_watched);
 }
 
 #[test]

@@ -44,13 +44,9 @@ fn a_record_has_one_form() {
     node.call("PUT", path, &seen, b"2").expect(200);
     assert_eq!(node.get(path).expect(200).header("kv-concurrent-delete"), "true");
     node.call("PUT", path, &seen, b"3").expect(200);
-    let mut listed = node.get("/v1/eventual/keys").json()["records"][0].take();
+    let listed = node.get("/v1/eventual/keys").json()["records"][0].take();
     let watched = Events::open(&node, "/v1/eventual/watch?current=1", &[]).next_data().data;
     assert_eq!(watched, listed);
-    assert_eq!(
-        listed.as_object_mut().unwrap().remove("values_base64"),
-        Some(json!(["Mw==", "Mg=="]))
-    );
     assert_eq!(node.get(path).expect(300).json(), listed);
 }
 

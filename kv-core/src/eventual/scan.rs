@@ -150,6 +150,42 @@ impl ValuesFrom {
     }
 }
 
+/// The clock that each node has sent for each partition.
+type PartitionClocks = BTreeMap<(PartitionId, NodeId), Clock>;
+
+/// An object in the part of a node.
+struct FoundObject {
+    position: Position,
+    node: NodeId,
+    object: Object,
+}
+
+/// The copies that the readers of one partition hold of the key that is being merged.
+#[derive(Default)]
+struct PartitionCopies {
+    partition: Option<PartitionId>,
+    readers: Vec<NodeId>,
+    /// One for each reader. The clocks stay the same for all keys.
+    copies: Vec<ReplicaCopy>,
+    /// How many of the readers have sent values. These come first.
+    with_values: usize,
+}
+
+impl PartitionCopies {
+    /// Takes the objects of the next key, and merges them. Returns `None` if a value is missing, because only a reader
+    /// that has sent no values holds it.
+    fn merge(&mut self, of_key: &mut [FoundObject]) -> Option<Object> {
+        for (reader, copy) in self.readers.iter().zip(&mut self.copies) {
+            // A complete scan may have two objects of one node. The later one counts.
+            let found = of_key.iter_mut().rfind(|found| found.node == *reader);
+            copy.object = found.map(|found| mem::take(&mut found.object));
+        }
+
+        let merged = merge_all(self.copies.iter());
+        has_all_values(&merged, &self.copies[..self.with_values]).then_some(merged)
+    }
+}
+
 /// How many of the members that a need names are counted.
 fn count(need: &Need<NodeId>, is_counted: impl Fn(&NodeId) -> bool) -> u64 {
     need.members.iter().filter(|node| is_counted(node)).count() as u64
@@ -307,47 +343,40 @@ impl Scan {
         let parts = self.answers.values().chain(unowned.values());
         let end = parts.filter_map(|part| part.next.clone()).fold(range_end, Position::min);
 
-        // Group the copies by key. Also collect each node's partition clocks, which say what writes the node has seen.
+        // Sort the objects by key. Also collect each node's partition clocks, which say what writes the node has seen.
         // If a node lacks a value whose write it has seen, the value was replaced or deleted. Otherwise, the node has
         // missed it.
-        let mut copies_by_position: BTreeMap<Position, BTreeMap<NodeId, Object>> = BTreeMap::new();
-        let mut clocks: BTreeMap<(PartitionId, NodeId), Clock> = BTreeMap::new();
+        let mut found = Vec::new();
+        let mut clocks = PartitionClocks::new();
         for (node, part) in unowned.into_iter().chain(mem::take(&mut self.answers)) {
             for (position, object) in part.objects {
                 if self.range.start <= position && position < end {
-                    copies_by_position.entry(position).or_default().insert(node, object);
+                    found.push(FoundObject { position, node, object });
                 }
             }
-            clocks
-                .extend(part.seen.into_iter().map(|(partition, clock)| ((partition, node), clock)));
+            for (partition, clock) in part.seen {
+                clocks.insert((partition, node), clock);
+            }
             // An empty part remains, to show that the node has answered.
             self.answers.insert(node, ScanPart::default());
         }
+        found.sort_by(|one, other| one.position.cmp(&other.position));
 
         // Merge the copies of each key, as a read does.
-        for (position, mut objects) in copies_by_position {
+        let mut copies = PartitionCopies::default();
+        for of_key in found.chunk_by_mut(|one, next| one.position == next.position) {
+            let position = of_key[0].position.clone();
             if self.is_full() {
                 return position;
             }
 
-            let needs = self.needs(layout, me, position.partition.0);
-            let mut readers: Vec<NodeId> = needs.flat_map(|need| need.members).collect();
-            readers.retain(|node| self.answers.contains_key(node));
-            // Of equal siblings, a merge keeps the first. So the copies with values come first.
-            readers.sort_by_key(|node| (!self.values_from.includes(*node), *node));
-            readers.dedup();
-            let copies = readers.iter().map(|node| ReplicaCopy {
-                object: objects.remove(node),
-                seen: clocks.get(&(position.partition, *node)).cloned().unwrap_or_default(),
-            });
-            let copies: Vec<ReplicaCopy> = copies.collect();
-            let merged = merge_all(copies.iter());
-
-            let with_values = readers.iter().take_while(|node| self.values_from.includes(**node));
-            if !has_all_values(&merged, &copies[..with_values.count()]) {
+            if copies.partition != Some(position.partition) {
+                copies = self.copies_in(layout, me, position.partition, &mut clocks);
+            }
+            let Some(merged) = copies.merge(of_key) else {
                 self.values_from = ValuesFrom::All;
                 return position;
-            }
+            };
 
             let record = record_of(position.key, &merged, now);
             self.last_examined = Some(record.key.clone());
@@ -359,6 +388,31 @@ impl Scan {
 
         self.note_skipped_key(layout, &end);
         end
+    }
+
+    /// Prepares to merge the keys of a partition, with the readers that have answered.
+    fn copies_in(
+        &self,
+        layout: &Layout,
+        me: NodeId,
+        partition: PartitionId,
+        clocks: &mut PartitionClocks,
+    ) -> PartitionCopies {
+        let needs = self.needs(layout, me, partition.0);
+        let mut readers: Vec<NodeId> = needs.flat_map(|need| need.members).collect();
+        readers.retain(|node| self.answers.contains_key(node));
+        // Of equal siblings, a merge keeps the first. So the copies with values come first.
+        readers.sort_by_key(|node| (!self.values_from.includes(*node), *node));
+        readers.dedup();
+
+        let mut copies = Vec::new();
+        for node in &readers {
+            let seen = clocks.remove(&(partition, *node)).unwrap_or_default();
+            copies.push(ReplicaCopy { object: None, seen });
+        }
+
+        let with_values = readers.iter().filter(|node| self.values_from.includes(**node)).count();
+        PartitionCopies { partition: Some(partition), readers, copies, with_values }
     }
 
     /// Lets even a page without records make progress. A node limits how many removed keys it skips for one part. If it

@@ -29,6 +29,8 @@ impl ClusterVersion {
     pub const MARKED_POSITIONS: Self = Self(5);
     /// Lets each partition of `eventual` move by itself, and its sender compare Merkle trees with the receiver.
     pub const PARTITION_MOVES: Self = Self(5);
+    /// Lets the scans and watches of `eventual` send each value only once. The proxy of 0.4.0 needs a second copy.
+    pub const VALUES_ONCE: Self = Self(5);
     /// The oldest version that this release supports.
     pub const OLDEST: Self = Self(4);
     /// The newest version that this release supports. New clusters begin with it.

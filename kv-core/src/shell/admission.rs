@@ -50,12 +50,12 @@ impl<W> Default for Admission<W> {
 }
 
 impl<W> Admission<W> {
-    /// Guesses how much memory to reserve for the next reply at a gate: an eighth more than the size of the last one.
+    /// Guesses how much memory to reserve for the next reply at a gate: an eighth more than it expects.
     /// Returns `None` unless that exceeds [`REPLY_LIMIT_MIN`].
     #[must_use]
     pub fn guess(&self, gate: Gate) -> Option<ReplyLimit> {
-        let last_reply_bytes = self.windows.get(&gate)?.last_reply_bytes();
-        let limit = u32::try_from(last_reply_bytes / 8 * 9).ok()?;
+        let expected_bytes = self.windows.get(&gate)?.expected_reply_bytes();
+        let limit = u32::try_from(expected_bytes / 8 * 9).ok()?;
         if limit > REPLY_LIMIT_MIN.0 { Some(ReplyLimit(limit)) } else { None }
     }
 

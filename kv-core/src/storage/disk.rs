@@ -53,6 +53,16 @@ pub trait Disk {
     /// shell for them ([`Output::Prefetch`](crate::io::Output::Prefetch)). A wrong answer only costs time.
     fn is_cached(&self, file: FileId, offset: u64, length: u64) -> bool;
 
+    /// Reads bytes if they [are cached](Self::is_cached). A disk that finds that out by reading can do both at once.
+    fn read_if_cached(
+        &self,
+        file: FileId,
+        offset: u64,
+        length: u64,
+    ) -> Option<Result<Vec<u8>, DiskError>> {
+        self.is_cached(file, offset, length).then(|| self.read_at(file, offset, length))
+    }
+
     /// Tests whether the device can still be read, bypassing all caches. Nothing is returned: if the test fails, all
     /// later reads, writes and syncs must fail until the disk is opened again. The node then halts and changes nothing.
     fn check_device(&self);

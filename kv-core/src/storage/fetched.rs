@@ -177,12 +177,15 @@ impl Disk for NonBlocking<'_> {
                 self.has_used_fetched.set(true);
                 Ok(bytes)
             }
-            Lookup::MissingFrom(start) if !self.disk.is_cached(file, offset, length) => {
+            Lookup::MissingFrom(start) => {
+                if let Some(result) = self.disk.read_if_cached(file, offset, length) {
+                    return result;
+                }
                 self.missed.borrow_mut().push(Miss { offset, range: FileRange { start, ..range } });
                 Err(WOULD_WAIT)
             }
-            // Either the operating system has the bytes in memory, or only the disk can say why the prefetch failed.
-            Lookup::MissingFrom(_) | Lookup::Failed => self.disk.read_at(file, offset, length),
+            // Only the disk can say why the prefetch has failed.
+            Lookup::Failed => self.disk.read_at(file, offset, length),
         }
     }
 

@@ -184,6 +184,21 @@ impl Disk for FileDisk {
         }
     }
 
+    fn read_if_cached(
+        &self,
+        file: FileId,
+        offset: u64,
+        length: u64,
+    ) -> Option<Result<Vec<u8>, DiskError>> {
+        if self.slow_reads.are_common() {
+            return None;
+        }
+        match self.folder.file(file) {
+            Ok(file) => self.slow_reads.measure(length, || file.read_if_cached(offset, length)),
+            Err(error) => Some(Err(error)),
+        }
+    }
+
     fn check_device(&self) {
         self.folder.check_device();
     }
@@ -358,6 +373,19 @@ mod tests {
     fn assert_waited_for(paths: &[&Path]) {
         let inodes = paths.iter().map(|path| fs::metadata(path).unwrap().ino()).collect();
         assert_eq!(WAITED.take(), inodes, "{paths:?}");
+    }
+
+    #[test]
+    fn a_read_of_cached_bytes_ends_like_any_other() {
+        let (_parent, _path, mut disk) = disk();
+        let table = FileId::table(1);
+        disk.create(table, 0).unwrap();
+        disk.append(table, b"cached").unwrap();
+
+        assert_eq!(disk.read_if_cached(table, 1, 4), Some(Ok(b"ache".to_vec())));
+        assert_eq!(disk.read_if_cached(table, 1, 6), Some(Err(DiskError::OutOfBounds)));
+        let missing = FileId::table(2);
+        assert_eq!(disk.read_if_cached(missing, 0, 1), Some(disk.read_at(missing, 0, 1)));
     }
 
     #[test]

@@ -114,6 +114,22 @@ fn exports_and_backups_keep_binary_keys_lifetimes_and_siblings() {
 
 #[test]
 #[ignore = "slow"]
+fn an_import_into_eventual_writes_the_keys_of_a_partition_together() {
+    let node = NodeProcess::single(&[]);
+    // Keys with the same tag share a partition.
+    let keys = (0..100).map(|number| format!("{{cart}}{number}"));
+    import(&node, "eventual", &lines_of(keys)).says(0, "imported 100 keys");
+
+    let dots_of = |number: u32| {
+        let read = node.get(&format!("/v1/eventual/keys/%7Bcart%7D{number}?receipt=1")).expect(200);
+        let receipt: Value = read.header("kv-receipt").parse().unwrap();
+        receipt["dots"][0].as_str().unwrap().to_owned()
+    };
+    assert_eq!(dots_of(0), dots_of(99));
+}
+
+#[test]
+#[ignore = "slow"]
 fn an_import_names_its_bad_line_and_what_it_has_written() {
     let node = NodeProcess::single(&[]);
     for keyspace in KEYSPACES {

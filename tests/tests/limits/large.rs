@@ -44,12 +44,7 @@ fn the_largest_siblings_from_both_sides_of_a_partition_can_be_read_listed_and_wa
     cluster.nodes[0].start().wait_healthy();
     assert_eq!(watch.status, 200);
     let event = watch.next_data();
-    assert_eq!(
-        event.data["values_base64"].as_array().map(Vec::len),
-        Some(4),
-        "{}",
-        event.data["error"]
-    );
+    assert_eq!(event.data["siblings"].as_array().map(Vec::len), Some(4), "{}", event.data["error"]);
     drop(watch);
 
     let read = |path: &str, status| {

@@ -93,6 +93,8 @@ pub struct Attempts {
     limit: ReplyLimit,
     /// Whether the current attempt is a read with a guessed limit of at least [`LARGE_GUESS_BYTES`].
     is_large_guess: bool,
+    /// Whether the current attempt follows one whose reply has exceeded its limit.
+    is_continued: bool,
     /// When the current attempt began. During the pause before the next attempt, the time at which that one begins.
     attempt_began: Mono,
     /// When the current attempt got its place, if it has one.
@@ -130,6 +132,7 @@ impl Attempts {
             arrived_at: now,
             limit,
             is_large_guess: false,
+            is_continued: false,
             attempt_began: now,
             admitted_at: None,
             allowed_wait: allowed_wait(timeout, default_timeout),
@@ -155,8 +158,8 @@ impl Attempts {
         self.limit
     }
 
-    /// Gives the first attempt another limit, such as a [guess](super::Admission::guess) from the size of the last
-    /// reply.
+    /// Gives the first attempt another limit, such as a [guess](super::Admission::guess) from the sizes of earlier
+    /// replies.
     pub fn begin_with(&mut self, limit: ReplyLimit) {
         self.limit = limit;
         self.is_large_guess = self.kind() == Some(Kind::Read)
@@ -178,6 +181,7 @@ impl Attempts {
             wait: self.allowed_wait,
             bytes,
             default_timeout: self.default_timeout,
+            is_continued: self.is_continued,
         })
     }
 
@@ -234,7 +238,9 @@ impl Attempts {
         };
 
         // If another limit may help, the next attempt begins at once. Otherwise `retry_later` decides.
-        self.limit = match larger_limit(self.limit, growth, error) {
+        let larger = larger_limit(self.limit, growth, error);
+        self.is_continued = larger.is_some();
+        self.limit = match larger {
             Some(limit) => limit,
             // The guess was the size of another request's reply, and must not get this request refused.
             None if was_large_guess && *error == RequestError::Busy => REPLY_LIMIT_MIN,

@@ -170,34 +170,48 @@ impl<W> Pool<W> {
             return Decision::Granted(());
         }
 
+        let is_new = demand.already_held == 0;
+        let is_congested = self.queue_of(&demand.client).front().is_some_and(|first| {
+            !first.lets_overtake(demand.amount) && first.since + Micros(wait.0 / 4) < now
+        });
+        if is_new && is_congested {
+            return Decision::Refused;
+        }
+
+        self.enqueue(demand, now, make_handle());
+        Decision::Queued
+    }
+
+    /// Like [`Self::take`], but never refuses the request.
+    pub fn take_or_queue(
+        &mut self,
+        demand: &Demand,
+        now: Mono,
+        make_handle: impl FnOnce() -> W,
+    ) -> Decision<()> {
+        let is_granted = self.try_take(demand);
+        if is_granted {
+            return Decision::Granted(());
+        }
+
+        self.enqueue(demand, now, make_handle());
+        Decision::Queued
+    }
+
+    fn enqueue(&mut self, demand: &Demand, now: Mono, handle: W) {
         let Demand { ref client, amount, already_held } = *demand;
         let requests = self.queue_of(client);
         let position = if already_held > 0 {
             // A request that already holds something goes first, because it gives that back only once it is done.
             0
         } else {
-            let is_congested = requests.front().is_some_and(|first| {
-                !first.lets_overtake(amount) && first.since + Micros(wait.0 / 4) < now
-            });
-            if is_congested {
-                return Decision::Refused;
-            }
             // Queue before the first request that this one may overtake, or else last.
-            requests
-                .iter()
-                .position(|earlier| earlier.lets_overtake(amount))
-                .unwrap_or(requests.len())
+            let overtaken = requests.iter().position(|earlier| earlier.lets_overtake(amount));
+            overtaken.unwrap_or(requests.len())
         };
 
-        let waiting = WaitingRequest {
-            amount,
-            already_held,
-            since: now,
-            overtaken_by: 0,
-            handle: make_handle(),
-        };
+        let waiting = WaitingRequest { amount, already_held, since: now, overtaken_by: 0, handle };
         requests.insert(position, waiting);
-        Decision::Queued
     }
 
     /// The waiting requests of a client. If it has no queue, it gets an empty one behind all others.

@@ -50,6 +50,8 @@ pub struct Ticket {
     pub(super) bytes: u64,
     /// The request timeout in the settings.
     pub(super) default_timeout: Micros,
+    /// Whether the node has just worked on this request, and has asked for a larger limit.
+    pub(super) is_continued: bool,
 }
 
 impl Kind {

@@ -36,6 +36,9 @@ const SCAN_ROOM_MIN: u64 = 250 << 10;
 /// About what a request sends besides its values, in bytes.
 const REQUEST_OVERHEAD_BYTES: u64 = 64;
 
+/// With each smaller page, the expected size of a page sinks by one part in this many.
+const PAGE_SIZE_DECAY: u64 = 32;
+
 /// The limit on one kind of work. `W` is the shell's handle for a request that waits.
 #[derive(Clone, Debug)]
 pub(super) struct Window<W> {
@@ -43,8 +46,8 @@ pub(super) struct Window<W> {
     allowance: Allowance,
     /// The work that has lately been finished.
     finished_work: Rate,
-    /// The size of the last reply, in bytes. It serves as a guess at the size of the next one.
-    last_reply_bytes: u64,
+    /// A guess at the size of the next reply, in bytes. See [`expected_after`].
+    expected_reply_bytes: u64,
 }
 
 /// A request that waits for a place.
@@ -85,12 +88,12 @@ impl<W> Window<W> {
             pool: Pool::new(capacity(finished_lately)),
             allowance: Allowance::new(timeout),
             finished_work: Rate::new(now),
-            last_reply_bytes: 0,
+            expected_reply_bytes: 0,
         }
     }
 
-    pub(super) fn last_reply_bytes(&self) -> u64 {
-        self.last_reply_bytes
+    pub(super) fn expected_reply_bytes(&self) -> u64 {
+        self.expected_reply_bytes
     }
 
     /// How long a queued request may wait. The request gets half as long again while the allowance is a first guess,
@@ -109,11 +112,16 @@ impl<W> Window<W> {
         now: Mono,
         waiter: impl FnOnce() -> W,
     ) -> Decision<Place> {
-        let cost = Cost::of(&ticket, self.last_reply_bytes);
+        let cost = Cost::of(&ticket, self.expected_reply_bytes);
         let demand =
             Demand { client: client.clone(), amount: cost.room(&self.allowance), already_held: 0 };
         let queued = || Queued { cost, ticket, waiter: waiter() };
-        let decision = self.pool.take(&demand, ticket.wait, now, queued);
+        // A request that the node has worked on is not refused like a new one, because that would waste the work.
+        let decision = if ticket.is_continued {
+            self.pool.take_or_queue(&demand, now, queued)
+        } else {
+            self.pool.take(&demand, ticket.wait, now, queued)
+        };
         decision.map(|()| self.create_place(demand, cost, &ticket, now))
     }
 
@@ -138,8 +146,11 @@ impl<W> Window<W> {
     ) -> Vec<(W, Place)> {
         // Only remember the size for reads and transactions. The reply to a causal write repeats its value, which says
         // nothing about the next write.
-        if place.gate.kind.returns_values() {
-            self.last_reply_bytes = reply_bytes.unwrap_or(self.last_reply_bytes);
+        if place.gate.kind.returns_values()
+            && let Some(reply_bytes) = reply_bytes
+        {
+            self.expected_reply_bytes =
+                expected_after(place.gate.kind, self.expected_reply_bytes, reply_bytes);
         }
         let has_succeeded = reply_bytes.is_some();
         self.allowance.end(place.measurement, has_succeeded, place.default_timeout, now);
@@ -200,11 +211,11 @@ impl Place {
 }
 
 impl Cost {
-    fn of(ticket: &Ticket, last_reply_bytes: u64) -> Self {
+    fn of(ticket: &Ticket, expected_reply_bytes: u64) -> Self {
         let room_min = if ticket.gate.kind == Kind::Scan { SCAN_ROOM_MIN } else { 0 };
-        // `ticket.bytes` leaves out the first `REPLY_LIMIT_MIN` bytes of the reply. Guess that part from the last
-        // reply.
-        let small_reply = last_reply_bytes.min(REPLY_LIMIT_MIN.0.into());
+        // `ticket.bytes` leaves out the first `REPLY_LIMIT_MIN` bytes of the reply. Guess that part from earlier
+        // replies.
+        let small_reply = expected_reply_bytes.min(REPLY_LIMIT_MIN.0.into());
         Self {
             work: (EMPTY_REQUEST_ROOM + ticket.bytes.max(room_min)).min(REQUEST_ROOM_MAX),
             bytes: REQUEST_OVERHEAD_BYTES + ticket.bytes + small_reply,
@@ -216,6 +227,18 @@ impl Cost {
         let for_bytes = self.bytes.saturating_mul(CLIENT_ROOM) / allowance.bytes();
         for_bytes.clamp(self.work, REQUEST_ROOM_MAX)
     }
+}
+
+/// How many bytes to expect of the next reply, after one with `reply_bytes`.
+///
+/// Usually, that is just as many. But pages vary in size, and a scan whose page exceeds the guess is read twice. So a
+/// scan expects about as much as the largest of the recent pages.
+fn expected_after(kind: Kind, expected_bytes: u64, reply_bytes: u64) -> u64 {
+    if kind != Kind::Scan {
+        return reply_bytes;
+    }
+    let decayed = expected_bytes - expected_bytes / PAGE_SIZE_DECAY;
+    decayed.max(reply_bytes)
 }
 
 /// The capacity of a window's pool. It is twice the room for one client, because a client gets half of a pool.

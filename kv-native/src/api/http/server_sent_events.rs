@@ -26,7 +26,7 @@ type Events = BoxStream<'static, Result<sse::Event, axum::Error>>;
 pub(crate) fn respond<Change: Send + 'static, Data: Serialize + 'static>(
     watch: Watch<impl Watcher<Event = Event<Change>> + Send + 'static>,
     current: Option<Current<Change>>,
-    to_data: fn(Change) -> Data,
+    to_data: impl Fn(Change) -> Data + Copy + Send + 'static,
 ) -> Response {
     // The event before the changes has the first id, and marks the end of the current values if there are any.
     let start = sse::Event::default().id(watch.position());
@@ -52,7 +52,7 @@ impl<Change: Send + 'static> Unsent<Change> {
     /// The event for the next current value, or after the last one all the changes. Also returns what is left to send.
     async fn next_events<Data: Serialize>(
         mut self,
-        to_data: fn(Change) -> Data,
+        to_data: impl Fn(Change) -> Data,
     ) -> (Events, Option<Self>) {
         let value = match &mut self.current {
             Some(current) => current.next().await,
@@ -75,7 +75,7 @@ impl<Change: Send + 'static> Unsent<Change> {
 /// An event for each change and each sign of progress, and a last one that says why the watch has ended.
 fn change_events<Change: Send + 'static, Data: Serialize + 'static>(
     watch: Watch<impl Watcher<Event = Event<Change>> + Send + 'static>,
-    to_data: fn(Change) -> Data,
+    to_data: impl Fn(Change) -> Data + Copy + Send + 'static,
 ) -> impl futures_util::Stream<Item = Result<sse::Event, axum::Error>> + Send + 'static {
     // The state is `None` after the last event.
     stream::unfold(Some(watch), move |watch| async move {

@@ -17,6 +17,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 use crate::api::http::query;
@@ -60,7 +61,14 @@ impl<'de> Deserialize<'de> for EncodedKey {
 
 impl Serialize for Base64 {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&STANDARD.encode(&self.0))
+        let mut json = String::with_capacity(self.0.len().div_ceil(3) * 4 + 2);
+        json.push('"');
+        STANDARD.encode_string(&self.0, &mut json);
+        json.push('"');
+
+        // Base64 needs no escapes. A raw value saves the search for them, which is slower than the encoding.
+        let raw = RawValue::from_string(json).map_err(serde::ser::Error::custom)?;
+        raw.serialize(serializer)
     }
 }
 

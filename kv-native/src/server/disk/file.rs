@@ -104,6 +104,16 @@ struct Writing {
     unsynced: u64,
 }
 
+/// How a read has ended that may use only the cache of the operating system.
+#[derive(Clone, Copy, PartialEq, Eq)]
+#[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux can tell"))]
+enum FromCache {
+    Filled,
+    WouldWait,
+    /// The operating system or the file system has no such reads.
+    CannotTell,
+}
+
 impl OpenFile {
     /// A file that existed before. It is unknown which parts of it are durable, and where its data ends.
     pub(super) fn existing(file: File, creation: u64, is_segment: bool) -> io::Result<Self> {
@@ -172,6 +182,34 @@ impl OpenFile {
         &self,
         offset: u64,
         length: u64,
+        bytes: Vec<u8>,
+    ) -> Result<Vec<u8>, DiskError> {
+        let bytes = self.prepare_read(offset, length, bytes)?;
+        self.fill(bytes, offset)
+    }
+
+    /// Like [`Self::read`], but returns `None` if the operating system says that it would have to wait for the device.
+    pub(super) fn read_if_cached(
+        &self,
+        offset: u64,
+        length: u64,
+    ) -> Option<Result<Vec<u8>, DiskError>> {
+        let mut bytes = match self.prepare_read(offset, length, Vec::new()) {
+            Ok(bytes) => bytes,
+            Err(error) => return Some(Err(error)),
+        };
+        match self.fill_from_cache(&mut bytes, offset) {
+            FromCache::Filled => Some(Ok(bytes)),
+            FromCache::WouldWait => None,
+            FromCache::CannotTell => Some(self.fill(bytes, offset)),
+        }
+    }
+
+    /// Checks that a range can be read, and gives an empty buffer its length.
+    fn prepare_read(
+        &self,
+        offset: u64,
+        length: u64,
         mut bytes: Vec<u8>,
     ) -> Result<Vec<u8>, DiskError> {
         if offset.checked_add(length).is_none_or(|end| end > self.len()) {
@@ -186,7 +224,10 @@ impl OpenFile {
         while bytes.len() < length {
             bytes.extend_from_slice(&ZEROS[..ZEROS.len().min(length - bytes.len())]);
         }
+        Ok(bytes)
+    }
 
+    fn fill(&self, mut bytes: Vec<u8>, offset: u64) -> Result<Vec<u8>, DiskError> {
         with_retries(|| self.file.read_exact_at(&mut bytes, offset)).map_err(disk_error)?;
         Ok(bytes)
     }
@@ -200,29 +241,35 @@ impl OpenFile {
     }
 
     /// Whether the operating system has all of these bytes in its cache. True if it cannot tell.
-    #[cfg(target_os = "linux")]
     pub(super) fn is_cached(&self, offset: u64, length: u64) -> bool {
-        use rustix::io::{Errno, ReadWriteFlags, preadv2};
-
         let mut buffer = [0; 16 << 10];
         let end = offset.saturating_add(length).min(self.len());
         for at in (offset..end).step_by(buffer.len()) {
             let wanted = (end - at).min(buffer.len() as u64) as usize;
-            let buffers = &mut [io::IoSliceMut::new(&mut buffer[..wanted])];
-            // With `NOWAIT`, a read returns only cached bytes, and fails with `AGAIN` if there are none.
-            match preadv2(&self.file, buffers, at, ReadWriteFlags::NOWAIT) {
-                Ok(bytes) if bytes != wanted => return false,
-                Err(Errno::AGAIN) => return false,
-                _ => {}
+            if self.fill_from_cache(&mut buffer[..wanted], at) == FromCache::WouldWait {
+                return false;
             }
         }
         true
     }
 
-    /// Other systems cannot tell.
+    #[cfg(target_os = "linux")]
+    fn fill_from_cache(&self, buffer: &mut [u8], offset: u64) -> FromCache {
+        use rustix::io::{Errno, ReadWriteFlags, preadv2};
+
+        let wanted = buffer.len();
+        let buffers = &mut [io::IoSliceMut::new(buffer)];
+        // With `NOWAIT`, a read returns only cached bytes, and fails with `AGAIN` if there are none.
+        match preadv2(&self.file, buffers, offset, ReadWriteFlags::NOWAIT) {
+            Ok(bytes) if bytes == wanted => FromCache::Filled,
+            Ok(_) | Err(Errno::AGAIN) => FromCache::WouldWait,
+            Err(_) => FromCache::CannotTell,
+        }
+    }
+
     #[cfg(not(target_os = "linux"))]
-    pub(super) fn is_cached(&self, _: u64, _: u64) -> bool {
-        true
+    fn fill_from_cache(&self, _: &mut [u8], _: u64) -> FromCache {
+        FromCache::CannotTell
     }
 
     /// Shortens the file.

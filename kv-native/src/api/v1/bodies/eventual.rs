@@ -64,7 +64,7 @@ pub(crate) struct EventualRecord {
     /// Whether the owners still know that a client deleted the key without seeing these values.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) concurrent_delete: bool,
-    /// In scans and watches: the same values again, for the proxy and the console of release 0.4.0.
+    /// In scans and watches, until an upgrade from release 0.4.0 is finalized: the same values again, for its proxy.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, deprecated)]
     pub(crate) values_base64: Option<Vec<Base64>>,
@@ -137,18 +137,19 @@ pub(crate) struct EventualReceipt {
 }
 
 impl EventualRecord {
-    /// A record of a scan or a watch: with its values, or only its key. Unlike `of_single_read`, this also fills the
-    /// deprecated `values_base64`.
-    pub(crate) fn new(mut record: Record, has_values: bool) -> Self {
-        if !has_values {
-            record.values.clear();
-        }
-        let values = || record.values.iter().map(|read| Base64(read.value.clone())).collect();
-        Self { values_base64: has_values.then(values), ..Self::of_single_read(record) }
+    /// A record of a scan without values.
+    pub(crate) fn only_key(mut record: Record) -> Self {
+        record.values.clear();
+        Self::new(record)
     }
 
-    /// A record as a read of one key returns it.
-    pub(crate) fn of_single_read(record: Record) -> Self {
+    /// A record of a scan or a watch, as release 0.4.0 expects it.
+    pub(crate) fn with_values_twice(record: Record) -> Self {
+        let values = record.values.iter().map(|read| Base64(read.value.clone())).collect();
+        Self { values_base64: Some(values), ..Self::new(record) }
+    }
+
+    pub(crate) fn new(record: Record) -> Self {
         let Record { key, values, has_concurrent_delete } = record;
 
         // The key lives as long as its longest-lived value. If any value has no lifetime, the key has none either.
@@ -179,13 +180,13 @@ pub(crate) enum EventualEvent {
     Stored(EventualRecord),
 }
 
-impl From<Record> for EventualEvent {
-    fn from(record: Record) -> Self {
+impl EventualEvent {
+    /// `to_body` converts the record of a key that exists.
+    pub(crate) fn new(record: Record, to_body: fn(Record) -> EventualRecord) -> Self {
         if record.values.is_empty() {
             Self::Deleted(DeletedKey::new(record.key))
         } else {
-            let has_values = true;
-            Self::Stored(EventualRecord::new(record, has_values))
+            Self::Stored(to_body(record))
         }
     }
 }

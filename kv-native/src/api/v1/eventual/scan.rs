@@ -8,6 +8,7 @@ use kv_core::model::error::Code;
 use kv_core::model::request::Coverage;
 use kv_core::model::request::eventual::ScanRequest;
 
+use super::record_format;
 use crate::api::http::{Answer, Failure, HttpCall, ReadErrors, query};
 use crate::api::v1::bodies::eventual::{EventualPage, EventualRecord};
 use crate::api::v1::params;
@@ -41,10 +42,13 @@ pub(super) async fn scan(call: HttpCall) -> Answer<EventualPage> {
         return Err(Failure::new(Code::InvalidOption, message));
     }
 
-    let has_values = request.values;
+    let to_body = if request.values {
+        record_format(call.service.eventual())
+    } else {
+        EventualRecord::only_key
+    };
     let Page { records, next } = call.service.eventual().scan(request).await?;
 
-    let records =
-        records.into_iter().map(|record| EventualRecord::new(record, has_values)).collect();
+    let records = records.into_iter().map(to_body).collect();
     Ok(Json(EventualPage { records, next: next.map(|key| query::encoded(&key)) }))
 }
