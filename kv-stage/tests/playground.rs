@@ -129,13 +129,22 @@ fn a_sixth_server_takes_about_a_sixth_of_the_copies() {
 #[test]
 fn the_partitions_of_a_new_server_arrive_one_after_the_other() {
     let mut tape = tab(Keyspace::Eventual, 1);
-    tape.act("add").unwrap();
     let focus = Focus { view: View::Ring, node: 0, peer: None, partition: None, bucket: None };
+    let Diagram::Ring(before) = tape.diagram(&focus) else { panic!("no ring") };
+    let newcomer = 5;
+
+    tape.act("add").unwrap();
     let mut counts = Vec::new();
     for _ in 0..100 {
         tape.wait(50);
         let Diagram::Ring(ring) = tape.diagram(&focus) else { panic!("no ring") };
-        counts.push(ring.arcs.iter().filter(|arc| arc.owners.contains(&5)).count());
+        counts.push(ring.arcs.iter().filter(|arc| arc.owners.contains(&newcomer)).count());
+
+        // An arc is named after its first owner, which stays the same until another server takes the arc.
+        for (arc, earlier) in ring.arcs.iter().zip(&before.arcs) {
+            let claimant = arc.taken_from.unwrap_or(arc.owners[0]);
+            assert_eq!(claimant, earlier.owners[0], "{earlier:?} has become {arc:?}");
+        }
     }
 
     counts.dedup();

@@ -117,7 +117,8 @@ pub(crate) fn ring(run: &RunState<'_>) -> Ring {
     if keyspace == Keyspace::Eventual && cluster.is_whole() {
         for (partition, arc) in (0..).map(PartitionId).zip(&mut arcs) {
             if is_on_its_way(cluster, layout, partition) {
-                arc.owners = cluster.indices(&layout.readers(partition));
+                let old_owners = layout.readers(partition).into_iter();
+                arc.owners = old_owners.filter_map(|id| cluster.world.index_of(id)).collect();
                 arc.moved = false;
                 arc.taken_from = None;
             }
