@@ -21,7 +21,7 @@ fn a_node_goes_on_while_a_read_of_its_disk_hangs() {
     node.fetch("/v1/strong/keys/z");
     node.post("/v1/compact", b"").is(200).unwrap();
     let read = |key| node.get(&format!("/v1/strong/keys/{key}?read=stale"));
-    // The system has the file in its cache, so only these reads show the node that its disk is slow.
+    // The system cannot say what it has cached, so only these reads show the node that its disk is slow.
     machine::begin(node, "slow-reads");
     for key in ["a", "b", "c", "d"] {
         assert_eq!(read(key).text(), value(key));
