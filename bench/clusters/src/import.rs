@@ -23,6 +23,10 @@ const BATCH_KEYS: usize = 1_000;
 /// How often the memory of a command is looked at.
 const SAMPLE: Duration = Duration::from_millis(5);
 
+/// How often a new cluster is asked for its status, and for how long.
+const STATUS_INTERVAL: Duration = Duration::from_millis(100);
+const FOUNDING_TIME_MAX: Duration = Duration::from_secs(60);
+
 /// A file that a command reads.
 struct Input {
     path: PathBuf,
@@ -85,11 +89,23 @@ fn write_lines(folder: &Path, keys: usize) -> Result<Input> {
     Ok(Input { path, keys })
 }
 
-/// Starts an empty cluster, and waits until it answers a read.
+/// Starts an empty cluster, and waits until its founding has ended. Before that, writes need fewer copies.
 fn start(options: &Options) -> Result<Cluster> {
     let cluster = Cluster::start(System::Kv, options)?;
-    Client::new(&cluster.addresses[0])?.strong().get("ready")?;
-    Ok(cluster)
+    let healthy = format!("All {} members are healthy", cluster.addresses.len());
+
+    let began = Instant::now();
+    loop {
+        let mut command = Command::new(&options.kv);
+        let output = command.env("KV_ADDR", &cluster.addresses[0]).arg("status").output()?;
+        let status = String::from_utf8_lossy(&output.stdout);
+        if status.contains(&healthy) {
+            return Ok(cluster);
+        }
+
+        ensure!(began.elapsed() < FOUNDING_TIME_MAX, "the cluster is not healthy:\n{status}");
+        thread::sleep(STATUS_INTERVAL);
+    }
 }
 
 /// The yardstick: writes all keys with one batch request after the other.
