@@ -15,3 +15,7 @@ test.each(['[a](javascript:alert)', '[a](//example.org)', '[a](data:text/html,b)
   '%s stays text',
   (text) => expect(spansOf(text)).toEqual([{ text, isBold: false }]),
 );
+
+test.each(['#bloom', '../repair/#old-leader'])('a link to %s in the book leaves only its words', (address) => {
+  expect(spansOf(`A [filter](${address}) helps.`)).toEqual([{ text: 'A filter helps.', isBold: false }]);
+});

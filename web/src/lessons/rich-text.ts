@@ -11,10 +11,15 @@ export interface Span {
 
 const LINK = /\[([^[\]]+)\]\((https:\/\/[^\s()]+)\)/;
 
+/** A link to a section of the book. Its address is relative to a chapter, and leads nowhere from other screens. */
+const LINK_IN_BOOK = /\[([^[\]]+)\]\((?:\.\.\/[\w-]+\/)?#[\w-]+\)/g;
+
 /** Divides a text at its `**bold**` words and its `[links](https://…)`. */
 export function spansOf(text: string): Span[] {
+  const withoutBookLinks = text.replace(LINK_IN_BOOK, '$1');
+
   // Every second part is between two pairs of stars.
-  return text.split('**').flatMap((part, index) => splitAtLinks(part, index % 2 === 1));
+  return withoutBookLinks.split('**').flatMap((part, index) => splitAtLinks(part, index % 2 === 1));
 }
 
 function splitAtLinks(text: string, isBold: boolean): Span[] {
