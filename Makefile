@@ -1,8 +1,12 @@
-# Short names for the commands of this project. The proxy runs in the foreground; Ctrl-C stops it.
+# Short names for the commands of this project. docs/five-systems.md lists them.
 
-proxy = cargo run -- proxy -p 8080 127.0.0.1:9001 127.0.0.1:9002 127.0.0.1:9003
+target := $(or $(CARGO_TARGET_DIR),target)
 
-# The data and logs of the servers on ports 9001 to 9003.
+# `run` and `run_proxy` use the program that KV names. Without KV, they build one first.
+program := $(or $(KV),$(target)/debug/kv)
+proxy := KV="$(program)" scripts/proxy-start.sh -p 8080 127.0.0.1:9001 127.0.0.1:9002 127.0.0.1:9003
+
+# The folder for the data and logs of the nodes, and for the process id of the proxy.
 export KV_HOME ?= $(CURDIR)/kv-data/make
 
 .PHONY: dependencies build install run_proxy run check stop
@@ -12,19 +16,25 @@ dependencies:
 
 build:
 	cargo build --release --package kv-native
+	ln -sf kv "$(target)/release/dkv"
 
 install:
-	cargo xtask install && ln -sf kv "$${CARGO_HOME:-$$HOME/.cargo}/bin/dkv"
+	cargo xtask install
+	ln -sf kv "$${CARGO_HOME:-$$HOME/.cargo}/bin/dkv"
 
 run_proxy:
+	$(if $(KV),,cargo build --bin kv)
 	$(proxy)
 
 run:
-	cargo build --bin kv
-	KV="$${CARGO_TARGET_DIR:-target}/debug/kv" scripts/cluster-start.sh 3 9001 && $(proxy)
+	$(if $(KV),,cargo build --bin kv)
+	KV="$(program)" scripts/cluster-start.sh 3 9001
+	$(proxy)
 
 check:
-	cargo xtask lint && cargo xtask test
+	cargo xtask lint
+	cargo xtask test
 
 stop:
-	scripts/cluster-stop.sh
+	scripts/proxy-stop.sh
+	if [ -e "$$KV_HOME/registry.json" ]; then scripts/cluster-stop.sh; fi

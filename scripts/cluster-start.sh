@@ -23,7 +23,7 @@ esac
 [ "$first" -ge 1 ] && [ $((first + count)) -le 65536 ] || die "there are not $count ports from $first on; choose a lower first port"
 
 for profile in release debug; do
-    built=$(dirname "$0")/../target/$profile/kv
+    built=${CARGO_TARGET_DIR:-$(dirname "$0")/../target}/$profile/kv
     if [ -z "${KV:-}" ] && [ -x "$built" ]; then KV=$built; fi
 done
 KV=${KV:-kv}

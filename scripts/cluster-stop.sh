@@ -7,7 +7,7 @@
 set -eu
 
 for profile in release debug; do
-    built=$(dirname "$0")/../target/$profile/kv
+    built=${CARGO_TARGET_DIR:-$(dirname "$0")/../target}/$profile/kv
     if [ -z "${KV:-}" ] && [ -x "$built" ]; then KV=$built; fi
 done
 KV=${KV:-kv}

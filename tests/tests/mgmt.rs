@@ -4,10 +4,12 @@
 
 use std::fs;
 use std::net::TcpListener;
+use std::process::Command;
 use std::thread;
 
 use kv_native::local::Signal;
 use kv_tests::mgmt::Mgmt;
+use kv_tests::terminal::Terminal;
 use kv_tests::{
     NodeProcess, assert_contains, call, eventually, free_port, free_ports, send_signal, wait_for,
 };
@@ -377,4 +379,47 @@ fn the_scripts_start_and_stop_a_cluster() {
     start(3);
     mgmt.leader(3);
     serves_item(&local(first + 2), "kept");
+}
+
+/// The Makefile has fixed ports, so the commands run in namespaces that end with the test.
+#[test]
+#[ignore = "needs namespaces"]
+fn make_stop_ends_what_make_run_has_started_and_nothing_else() {
+    const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+    const WAIT_FOR_PROXY: &str = "until curl -s 127.0.0.1:8080/health; do sleep 0.1; done";
+    const COUNT_PROGRAMS: &str = r#"find -L /proc/[0-9]*/exe -samefile "$KV" 2>/dev/null | wc -l"#;
+
+    let folder = tempfile::tempdir().unwrap();
+    let mut shell = Command::new("unshare");
+    shell.args(["--map-root-user", "--net", "--pid", "--kill-child", "--mount-proc", "sh"]);
+    let mut terminal = Terminal::open(&mut shell, folder.path());
+    terminal.run(r#"export KV_HOME="$PWD/home" LOG="$PWD/make.log" PATH="$PATH:/usr/sbin:/sbin""#);
+    terminal.run(&format!("cd '{REPOSITORY}' && ip link set lo up"));
+
+    // Nothing has run yet.
+    terminal.run("make stop");
+
+    for (target, programs) in [("run", "4"), ("run_proxy", "1"), ("run", "4")] {
+        terminal.run(&format!(r#"make {target} >"$LOG" 2>&1 & job=$!"#));
+        terminal.run(WAIT_FOR_PROXY);
+        assert_eq!(terminal.run(COUNT_PROGRAMS), programs, "after make {target}");
+
+        // A second proxy is refused, and leaves the process id of the first in place.
+        assert_contains(&terminal.run("! make run_proxy"), "the proxy is already running");
+
+        terminal.run("make stop");
+        terminal.run("wait $job");
+        assert_eq!(terminal.run(COUNT_PROGRAMS), "0", "after make {target} and make stop");
+
+        terminal.run("make stop");
+    }
+
+    // An unrelated process has the id of the last proxy.
+    terminal.run("sleep infinity & unrelated=$!");
+    terminal.run(r#"echo $unrelated >"$KV_HOME/proxy.pid""#);
+    terminal.run("make stop");
+
+    // The exit code 137 shows that the process has lived until this SIGKILL.
+    terminal.run("kill -KILL $unrelated");
+    terminal.run("wait $unrelated; test $? = 137");
 }

@@ -61,16 +61,17 @@ pub(crate) fn as_in_page(command: &mut Command) -> &mut Command {
         .env("CARGO_PROFILE_RELEASE_DEBUG", "false")
 }
 
-/// Finds or installs `ip` and `ps` on Linux. macOS has `ps`, and no test that needs `ip`.
+/// Finds or installs `ip`, `ps` and `make` on Linux. macOS has `ps`, and no test that needs the others.
 pub(crate) fn ensure_system_tools() -> Result<()> {
     let has_ip = shell::find(&["ip", "/usr/sbin/ip", "/sbin/ip"]).is_some();
-    let has_both = has_ip && shell::find(&["ps"]).is_some();
-    if !cfg!(target_os = "linux") || has_both {
+    let has_all = has_ip && shell::find(&["ps"]).is_some() && shell::find(&["make"]).is_some();
+    if !cfg!(target_os = "linux") || has_all {
         return Ok(());
     }
 
-    let why = "tests simulate several machines, and measure the memory of nodes";
-    shell::step("install iproute2 and procps", why, || apt::install(&["iproute2", "procps"]))
+    let why = "tests simulate several machines, measure the memory of nodes, and use the Makefile";
+    let packages = ["iproute2", "procps", "make"];
+    shell::step("install iproute2, procps and make", why, || apt::install(&packages))
 }
 
 /// Finds or installs curl.
