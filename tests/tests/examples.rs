@@ -1,4 +1,6 @@
-//! The programs in `examples`, while nodes are killed. `tests/browser/examples.test.js` runs the web pages.
+//! The programs in `examples`, while nodes are killed, and the examples in the READMEs and the manual.
+//!
+//! `tests/browser/examples.test.js` runs the web pages.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -12,9 +14,27 @@ use kv_tests::{
 };
 
 use crate::clients::{addresses, kill_each, python_with_client};
+use crate::manual;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 const NAMES: [&str; 4] = ["cart", "comments", "flags", "election"];
+const README: &str = include_str!("../../README.md");
+/// The nodes of `cargo xtask play`. Tests replace them with nodes on free ports.
+const PLAY_ADDRESSES: &str = "127.0.0.1:7101,127.0.0.1:7102,127.0.0.1:7103";
+
+/// The code in a document's first block of a language.
+fn first_block<'a>(document: &'a str, language: &str) -> &'a str {
+    let (_, rest) = document.split_once(&format!("```{language}\n")).unwrap();
+    let (code, _) = rest.split_once("```").unwrap();
+    code
+}
+
+/// Runs a module in the folder of the JavaScript client, where Node.js finds `kv-client`. Returns its output.
+fn run_javascript(program: &str) -> String {
+    let mut node = Command::new("node");
+    node.current_dir(format!("{ROOT}/clients/javascript"));
+    node.args(["--input-type=module", "--eval", program]).run().ok()
+}
 
 fn example(name: &str, arguments: &[&str]) -> Command {
     let mut python = python_with_client();
@@ -121,23 +141,46 @@ fn the_transaction_in_the_manual_succeeds_once() {
 
 #[test]
 #[ignore = "needs Python"]
-fn the_application_in_the_readme_counts_its_runs() {
+fn the_python_client_installs_and_runs_as_its_readme_says() {
     let cluster = Cluster::start(3);
-    let (text, rest) = include_str!("../../README.md").split_once("```python\n").unwrap();
-    let install = text.split('`').find(|code| code.starts_with("pip install")).unwrap();
+    let readme = include_str!("../../clients/python/README.md");
+    let install = readme.split('`').find(|code| code.starts_with("pip install")).unwrap();
     assert_contains(include_str!("../../docs/clients.md"), install);
+
     let packages = cluster.folder.path().join("packages");
     let mut pip = python_with_client();
     // The environment of the tests has the dependencies, so pip needs no network.
     pip.arg("-m").args(install.split(' ')).args(["--no-build-isolation", "--no-deps", "--target"]);
     pip.arg(&packages).current_dir(ROOT).run().ok();
-    let (program, _) = rest.split_once("```").unwrap();
-    let program =
-        program.replace("127.0.0.1:7101,127.0.0.1:7102,127.0.0.1:7103", &addresses(&cluster));
-    for count in ["1\n", "2\n"] {
-        let mut python = python_with_client();
-        assert_eq!(python.env("PYTHONPATH", &packages).args(["-c", &program]).run().ok(), count);
-    }
+
+    let program = first_block(readme, "python").replace(PLAY_ADDRESSES, &addresses(&cluster));
+    let mut python = python_with_client();
+    python.env("PYTHONPATH", &packages).args(["-c", &program]);
+    assert_eq!(python.run().ok(), "b'milk'\n");
+}
+
+#[test]
+#[ignore = "the quick tier runs the same commands in the tutorial"]
+fn the_curl_commands_in_the_readme_print_what_it_shows() {
+    let commands = first_block(README, "console");
+    manual::follow("", &format!("```console\n{commands}```"));
+}
+
+#[test]
+#[ignore = "needs the JavaScript client"]
+fn the_javascript_in_the_readme_counts_on_simulated_and_real_nodes() {
+    let simulated = first_block(README, "js");
+    assert_contains(simulated, "// 3");
+    assert_eq!(run_javascript(simulated), "3\n");
+
+    let cluster = Cluster::start(3);
+    let simulate = simulated.lines().find(|line| line.starts_with("const kv = ")).unwrap();
+    let connect = simulated.lines().find_map(|line| line.strip_prefix("// For real nodes: "));
+    let real = simulated.replace(simulate, connect.unwrap());
+    let real = real.replace(PLAY_ADDRESSES, &addresses(&cluster));
+
+    assert_eq!(run_javascript(&real), "3\n");
+    assert_eq!(cluster.nodes[0].get("/v1/strong/keys/visits").text(), "3");
 }
 
 #[test]
@@ -176,13 +219,13 @@ fn the_rust_in_the_manual_works() -> kv_client::Result<()> {
 #[test]
 fn the_manual_shows_the_examples_as_they_are() {
     let read = |path: &str| fs::read_to_string(format!("{ROOT}/{path}")).unwrap();
-    let readme = read("README.md");
-    let blocks = readme.split("```").skip(1).step_by(2);
-    let others: Vec<&str> = blocks
+    let blocks = README.split("```").skip(1).step_by(2);
+    let languages: Vec<&str> = blocks
         .filter(|block| !block.lines().skip(1).all(|line| line.starts_with("cargo xtask ")))
+        .filter_map(|block| block.lines().next())
         .collect();
-    let is_tested = matches!(others[..], [block] if block.starts_with("python"));
-    assert!(is_tested, "tests run only one block of Python in the README: {others:?}");
+    assert_eq!(languages, ["console", "js"], "tests run only these blocks of the README");
+
     for name in NAMES {
         let example = read(&format!("examples/{name}.py"));
         let (_, core) = example.split_once("sys.exit(").unwrap().1.split_once("\n\n").unwrap();

@@ -15,7 +15,7 @@ use crate::play::Play;
 const SET_PATH: &str = r#"export PATH="$PWD/target/debug:$PATH""#;
 
 /// Runs `setup`, and then the commands of a page, on free ports. An indented line continues a command.
-fn follow(setup: &str, page: &str) {
+pub(crate) fn follow(setup: &str, page: &str) {
     for block in page.split("```").skip(1).step_by(2).filter(|block| !block.starts_with("console"))
     {
         assert!(
