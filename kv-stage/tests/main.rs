@@ -15,6 +15,7 @@ mod pictures;
 mod playground;
 mod purposes;
 mod recordings;
+mod requirements;
 mod rules;
 mod sliders;
 mod truth;

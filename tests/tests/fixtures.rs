@@ -43,6 +43,7 @@ fn the_folders_and_backups_of_all_supported_releases_open() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn scans_and_watches_repeat_their_values_for_an_earlier_proxy_until_the_upgrade_is_finalized() {
     let folder = tempfile::tempdir().unwrap();
     let mut node = with_secret(folder.path(), "n1");

@@ -20,6 +20,7 @@ mod no_std;
 mod page;
 mod play;
 mod protobuf;
+mod report;
 mod setup;
 mod shell;
 mod sim;
@@ -90,6 +91,8 @@ enum Command {
     Sim(sim::Options),
     /// Break real nodes under load, again and again, and check what clients saw and what is stored.
     Torture(torture::Options),
+    /// Test each requirement of the five systems, and write the results to the test report.
+    Report(report::Options),
     /// Test kv with programs that were written for etcd: Kubernetes, Patroni, and the suites of clients.
     Compat(compat::Options),
     /// Start Kubernetes or Patroni on three nodes, to try it.
@@ -130,6 +133,7 @@ fn main() -> ExitCode {
         Command::Bench { what } => bench::run(what),
         Command::Sim(options) => sim::run(&options),
         Command::Torture(options) => torture::run(&options),
+        Command::Report(options) => report::run(&options),
         Command::Compat(options) => compat::run(&options),
         Command::Example { name } => compat::example(name),
         Command::Setup => setup::run(),

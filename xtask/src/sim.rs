@@ -7,23 +7,16 @@
 //! 2. It attacks the replicas of Raft alone, without the rest of a node.
 //! 3. It attacks whole clusters, with `kv sim`.
 //!
-//! The details go to `target/reports`. `soak.rs` also runs the third part, and `torture.rs` also uses `write_report`.
+//! The details go to `target/reports`. `soak.rs` also runs the third part.
 
 use std::fs;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 
 use crate::page::{self, Profile};
 use crate::{shell, workspace};
-
-/// The path of the report in the repository.
-const REPORT: &str = "docs/test-report.md";
-
-/// The heading of the generated part of a report. The text above it is written by hand, and `write_report` keeps it.
-const GENERATED: &str = "## Latest run\n";
 
 /// How many seeds a full search has.
 pub(crate) const SEEDS: u64 = 20_000;
@@ -34,9 +27,6 @@ pub(crate) struct Options {
     /// The number of seeds. Settings change all the time in an eighth of them, and partitions move in a quarter
     #[arg(long, default_value_t = SEEDS, value_parser = clap::value_parser!(u64).range(200..))]
     seeds: u64,
-    /// Write the results to docs/test-report.md
-    #[arg(long)]
-    report: bool,
 }
 
 /// A search that has found no violation.
@@ -47,7 +37,7 @@ pub(crate) struct Search {
     details: String,
 }
 
-/// Runs all searches, and writes the report if requested.
+/// Runs all searches, and prints their sizes.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let folder = details_folder()?;
     injected_bugs(&folder)?;
@@ -66,25 +56,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         table += &format!("| injected bugs in {name} | {bugs} bugs | all detected |\n");
     }
 
-    if options.report {
-        write_report(REPORT, &table)?;
-    }
+    print!("\n{table}");
     Ok(())
 }
 
-/// Replaces the generated part of a report with the date, the commit and this table.
-pub(crate) fn write_report(report: &str, table: &str) -> Result<()> {
-    let path = workspace::root().join(report);
-    let old = fs::read_to_string(&path).with_context(|| format!("{report} cannot be read"))?;
-    let kept = old.split(GENERATED).next().unwrap_or_default();
-    let text =
-        format!("{kept}{GENERATED}\n- Date: {}\n- Commit: {}\n\n{table}", today()?, commit()?);
-    fs::write(&path, text).with_context(|| format!("{report} cannot be written"))?;
-    println!("wrote {report}");
-    Ok(())
-}
-
-/// The folder for the details that the reports leave out.
+/// The folder for the details of long runs.
 pub(crate) fn details_folder() -> Result<PathBuf> {
     let folder = workspace::target_folder()?.join("reports");
     fs::create_dir_all(&folder)?;
@@ -160,22 +136,4 @@ fn search(kv: &Path, seeds: RangeInclusive<u64>, options: &[&str]) -> Result<Str
         shell::run(command.arg("--report").arg(&report))
     })?;
     Ok(fs::read_to_string(&report)?)
-}
-
-/// The current date, in UTC.
-fn today() -> Result<String> {
-    shell::output(Command::new("date").args(["-u", "+%Y-%m-%d"]))
-}
-
-/// The current commit, and whether there are uncommitted changes.
-fn commit() -> Result<String> {
-    let git = |arguments: &[&str]| {
-        shell::output(shell::command("git", workspace::root()).args(arguments))
-    };
-    let commit = git(&["rev-parse", "--short=12", "HEAD"])?;
-    let changes = git(&["status", "--porcelain", "--untracked-files=no"])?;
-    if changes.is_empty() {
-        return Ok(commit);
-    }
-    Ok(format!("{commit}, with uncommitted changes"))
 }

@@ -109,7 +109,7 @@ impl Selection<'_> {
     }
 
     /// Installs the tools and builds the programs that the selected tests need.
-    fn prepare(&self) -> Result<()> {
+    pub(crate) fn prepare(&self) -> Result<()> {
         // Installing comes before the long builds, because it may ask the user a question, or fail.
         native::install(self)?;
 
@@ -135,7 +135,7 @@ impl Selection<'_> {
     }
 
     /// Runs all commands of an area, even after one has failed, and returns the first error.
-    fn test(&self, area: Area) -> Result<()> {
+    pub(crate) fn test(&self, area: Area) -> Result<()> {
         let commands = match area {
             Area::Wasm => vec![web::wasm(self.tier)?],
             Area::Page => web::page(self.tier),

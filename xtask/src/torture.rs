@@ -1,8 +1,8 @@
-//! `cargo xtask torture`: long runs of the tests that break real nodes under load, with a report.
+//! `cargo xtask torture`: long runs of the tests that break real nodes under load.
 //!
 //! The tests themselves are in `tests/tests`, and read their size from environment variables. This file runs three of
 //! them: one kills nodes under `strong`, one causes every kind of fault under `eventual`, and one damages connections
-//! and system calls in a cluster with TLS and users. Each gets a row in the report.
+//! and system calls in a cluster with TLS and users. Each gets a row in the summary.
 
 use std::fs;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -13,14 +13,11 @@ use clap::ValueEnum;
 use crate::page::{self, Profile};
 use crate::{setup, shell, sim, workspace};
 
-/// The path of the report in the repository.
-const REPORT: &str = "docs/torture-report.md";
-
 /// Options of `cargo xtask torture`.
 #[derive(clap::Args)]
 pub(crate) struct Options {
     /// Test only this keyspace
-    #[arg(long, value_enum, conflicts_with = "report")]
+    #[arg(long, value_enum)]
     keyspace: Option<Keyspace>,
     /// How many times nodes are killed while clients use `strong`
     #[arg(long, default_value_t = 100)]
@@ -34,9 +31,6 @@ pub(crate) struct Options {
     /// The seed of that cluster, and of the first one for `eventual` [default: a new one]
     #[arg(long)]
     seed: Option<u64>,
-    /// Write the results to docs/torture-report.md
-    #[arg(long)]
-    report: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -45,7 +39,7 @@ enum Keyspace {
     Eventual,
 }
 
-/// Tests one keyspace or both, and writes the report if requested.
+/// Tests one keyspace or both, and prints a summary.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let is_tested = |keyspace: Keyspace| options.keyspace.is_none_or(|only| only == keyspace);
     let seed = match options.seed {
@@ -83,9 +77,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         table += &format!("| TLS and users | {size} | {operations} in `strong` | passed |\n");
     }
 
-    if options.report {
-        sim::write_report(REPORT, &table)?;
-    }
+    print!("\n{table}");
     Ok(())
 }
 

@@ -13,6 +13,7 @@ test.each([
   ['../../ARCHITECTURE.md', '../../../manual/architecture/'],
   ['../images/a.svg', '../../../manual/images/a.svg'],
   ['../../web/lessons/403-election.txt', '../../../raft/#election'],
+  ['http://127.0.0.1:7700/#scene/scans', '../../../#scene/scans'],
   ['../../web/lessons/settings/loss.txt', '../../../#figure/loss/1'],
   ['../../web/lessons/challenges/403-figure-8.txt', '../../../book/#challenge/figure-8'],
   ['#votes', '#votes'],

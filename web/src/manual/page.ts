@@ -51,6 +51,8 @@ interface LinkContext {
 const DOCUMENTS_WITH_DEFINING_ROWS = /^docs\/(reference\/|glossary)/;
 /** A link without a scheme. The groups are its path and its anchor, which may be empty. */
 const RELATIVE_LINK = /^([^:#]+)(#.*|)$/;
+/** A link to a run on the page that `kv play` serves. The group is the address of the run. */
+const LINK_TO_RUN = /^http:\/\/127\.0\.0\.1:7700\/(#.+)$/;
 
 /** `documents` has the paths of all documents that become pages. */
 export function readPage(path: string, text: string, documents: string[]): Page {
@@ -110,6 +112,11 @@ function rewriteLinks(tokens: Token[], { from, documents, excerpts }: LinkContex
     const isImage = token.type === 'image';
     const attribute = isImage ? 'src' : 'href';
     const target = String(token.attrGet(attribute) ?? '');
+
+    // The site has the same runs, wherever it is served.
+    const [, run] = LINK_TO_RUN.exec(target) ?? [];
+    if (run) token.attrSet(attribute, rootOf(folderOf(from)) + run);
+
     const [, relative, anchor] = RELATIVE_LINK.exec(target) ?? [];
     if (relative === undefined) continue;
 

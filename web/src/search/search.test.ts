@@ -16,7 +16,7 @@ import { TextIndex } from './text-index';
 const read = (path: string) => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
 
 const core = await loadCore();
-const lessons = [...readLessons('txt')].filter(([path]) => !/^(settings|challenges)/.test(path));
+const lessons = [...readLessons('txt')].filter(([path]) => !/^(settings|challenges|requirements)/.test(path));
 const played = new Map(lessons.map(([path, text]) => [path, play(core, path, text)]));
 const chapters = [...readLessons('md')].map(([path, text]) => readChapter(path, text, played));
 
@@ -182,7 +182,7 @@ test('each term of the glossary that a lesson introduces is in the index', () =>
   );
   const files = readdirSync(new URL('../../lessons', import.meta.url), { recursive: true, encoding: 'utf8' });
   const texts = files
-    .filter((path) => /^(?!settings|challenges).*\.txt$/.test(path))
+    .filter((path) => /^(?!settings|challenges|requirements).*\.txt$/.test(path))
     .map((path) => read(`web/lessons/${path}`));
   const singular = (term: string) => anchorOf(term).replace(/s$/, '');
   const bold = new Set(

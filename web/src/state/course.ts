@@ -2,15 +2,15 @@
  * The catalogue of the built-in scripts, and their places in the book.
  *
  * A script is a text in `web/lessons` that sets up and drives a simulated cluster. It is a lesson with one figure for
- * each step, a challenge, or the example of a setting. The build puts the titles and terms of all scripts into
- * `virtual:course`, and each becomes an `Entry`. The texts themselves are loaded only when one is needed.
+ * each step, a challenge, the example of a setting, or the demo of a requirement. The build puts the titles and terms
+ * of all scripts into `virtual:course`, and each becomes an `Entry`. The texts are loaded only when one is needed.
  */
 import { chapters, homeText, scripts } from 'virtual:course';
 import { figureAddress, parseAddress } from './address';
 import { anchorOf } from './anchor';
 
 export interface Entry {
-  readonly kind: 'lesson' | 'challenge' | 'setting';
+  readonly kind: 'lesson' | 'challenge' | 'setting' | 'requirement';
   /** The name in its address. The run of a setting has the name of its slider. */
   readonly name: string;
   readonly title: string;
@@ -19,7 +19,7 @@ export interface Entry {
   readonly terms: string[];
   /** Other words that lead to the script, such as those on a stage that it explains. */
   readonly words: string[];
-  /** The index of its chapter, from the first digit of its file name; -1 for a setting. */
+  /** The index of its chapter, from the first digit of its file name; -1 for a setting or a requirement. */
   readonly chapter: number;
   /** Relative to `web/lessons`, with `./` in front. */
   readonly path: string;
@@ -32,6 +32,7 @@ export const TEXTS_ID = 'kv-texts';
 const KINDS: Record<string, Entry['kind']> = {
   'settings/': 'setting',
   'challenges/': 'challenge',
+  'requirements/': 'requirement',
 };
 
 export const ENTRIES = scripts.map(([path, title, steps, terms, words]): Entry => {

@@ -83,7 +83,7 @@ impl fmt::Display for Area {
 
 impl Tier {
     /// The words after `cargo xtask` that run this tier.
-    pub(super) fn command(self) -> &'static str {
+    pub(crate) fn command(self) -> &'static str {
         match self {
             Self::Quick => "test",
             Self::Full => "test --full",

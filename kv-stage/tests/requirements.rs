@@ -1,0 +1,65 @@
+//! The test report links to the demos in `web/lessons/requirements`. Each must show what its captions say.
+
+use kv_stage::Tape;
+
+use crate::{Reader, assert_has, script, scripts};
+
+const FOLDER: &str = "lessons/requirements";
+
+/// A demo at one of its captions, counted from 1.
+fn at_caption(demo: &str, caption: usize) -> Tape {
+    let mut tape = Tape::new(&script(FOLDER, demo), 0).unwrap();
+    tape.seek(tape.overview().captions[caption - 1].frame);
+    tape.catch_up();
+    tape
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_checks_of_every_demo_hold() {
+    for (name, text) in scripts(FOLDER) {
+        let outcome = Tape::new(&text, 0).and_then(|tape| tape.rehearse());
+        outcome.unwrap_or_else(|error| panic!("{name}, {error}"));
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_command_line_has_the_answers_that_the_captions_name() {
+    for (demo, caption, answers) in [
+        ("any-node", 3, "n1;green; … n2;green; … n3;green; … n4;green; … n5;green;"),
+        ("conflicts", 2, "get tea --context ann;black;green;"),
+        ("disk-repair", 3, "--count --addr n1;40;"),
+        ("handover", 3, "--addr n4;kv: the eventual keyspace has no value … from n4"),
+        ("lifetimes", 2, "get tea;green;"),
+        ("lifetimes", 3, "get tea;kv: the eventual keyspace has no value"),
+        ("live-settings", 2, "--addr n2;write_quorum = 3"),
+        ("live-settings", 4, "the write needs 3 … black --addr n2;on 2 of 3 disks"),
+        ("quorums", 2, "--quorum 2 --addr n1;on 2 of 3 disks … --quorum 2 --addr n1;black;"),
+        ("quorums", 3, "the write needs 3 … the read needs 3"),
+        ("replacing-nodes", 3, "--count --addr n6;100;kv get tea --addr n6;black;"),
+        ("scans", 2, "--addr n1;tea\tgreen;rice\tbrown;jam\tplum;3 keys;"),
+        ("scans", 3, "--addr n5;rice\tbrown;jam\tplum;2 keys;"),
+    ] {
+        let printed = at_caption(demo, caption).overview().printed;
+        let screen: String = printed.iter().map(|line| format!("{};", line.text)).collect();
+        assert_has(&screen, answers);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_servers_have_the_shares_that_the_captions_name() {
+    for (demo, caption, members, share) in [
+        ("stable-hashing", 2, &[1, 2, 3, 4, 5, 6, 7, 8][..], 250),
+        ("balance", 2, &[1, 2, 3, 4, 5], 180),
+        ("balance", 3, &[1, 3, 4, 5], 225),
+        ("replication", 2, &[1, 2, 3, 4, 5], 100),
+    ] {
+        let servers = at_caption(demo, caption).look().picture.servers;
+        for member in members {
+            let keys = servers[member - 1].stats.as_ref().unwrap().keys;
+            assert!(keys.abs_diff(share) <= share / 8, "{demo}: n{member} has {keys} keys");
+        }
+    }
+}
