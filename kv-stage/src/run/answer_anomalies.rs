@@ -5,13 +5,16 @@
 //!
 //! [`sources`] and [`receipt`] tell which nodes an answer came from.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use kv_core::model::id::NodeId;
 use kv_core::model::request::Reply;
 use kv_core::model::request::causal::CausalReply;
 use kv_core::model::request::eventual::{EventualReply, Receipt};
 use kv_core::model::request::strong::StrongReply;
-use kv_sim::{OperationRecord, Verb, World};
+use kv_core::model::time::Mono;
+use kv_sim::{Action, OperationRecord, Verb, World};
 
 /// A write that a read should have returned.
 #[derive(Clone, Copy)]
@@ -47,6 +50,10 @@ pub(crate) fn missed_write<'a>(
     let mut first_returned = None;
     for witness in world.operations().take_while(|earlier| earlier.number < record.number) {
         let Some(missed) = write_missed_by(record, witness) else { continue };
+        if is_rewritten_after_total_loss(world, witness, record) {
+            continue;
+        }
+
         if !is_read(witness) {
             latest_acknowledged = Some(missed);
         } else if first_returned.is_none() {
@@ -54,6 +61,38 @@ pub(crate) fn missed_write<'a>(
         }
     }
     latest_acknowledged.or(first_returned)
+}
+
+/// Whether all disks were wiped after the `witness` had ended, and the read reflects a write that began even later.
+///
+/// Such a write belongs to a new cluster, so its version says nothing about the old one. It is the latest all the same.
+fn is_rewritten_after_total_loss(
+    world: &World,
+    witness: &OperationRecord,
+    read: &OperationRecord,
+) -> bool {
+    let Some((witness_ended, _)) = witness.outcome else { return false };
+    let Some(lost_at) = total_loss_after(world, witness_ended) else { return false };
+
+    let mut later_writes = world.operations().filter(|write| {
+        let is_confirmed = matches!(write.outcome, Some((ended, Ok(_))) if ended <= read.called);
+        let has_same_key = write.operation.key() == read.operation.key();
+        is_confirmed && has_same_key && !is_read(write) && write.called >= lost_at
+    });
+    later_writes.any(|write| !misses(read, write))
+}
+
+/// The first time by which every node has been wiped since `start`.
+fn total_loss_after(world: &World, start: Mono) -> Option<Mono> {
+    let mut wiped = BTreeSet::new();
+    for timed in world.actions().iter().filter(|timed| timed.at >= start) {
+        let Action::Wipe { node } = timed.action else { continue };
+        wiped.insert(node);
+        if wiped.len() == usize::from(world.nodes()) {
+            return Some(timed.at);
+        }
+    }
+    None
 }
 
 /// Whether a read has returned what a write would have given it: the same value, or nothing for a delete.
