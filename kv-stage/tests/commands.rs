@@ -4,7 +4,7 @@ use kv_core::model::Keyspace;
 use kv_stage::Tape;
 use kv_stage::scene::{Printed, PrintedKind};
 
-use crate::{Reader, assert_has, tab};
+use crate::{Reader, assert_has, one_key, tab};
 
 /// Types a line, and returns what was printed for it.
 fn run(tape: &mut Tape, line: &str) -> Vec<Printed> {
@@ -86,6 +86,25 @@ fn a_stale_read_is_remarked_on() {
 }
 
 #[test]
+fn a_key_that_is_written_again_after_the_loss_of_all_disks_is_not_stale() {
+    for keyspace in ["eventual", "causal", "strong"] {
+        let mut tape = one_key(3);
+        for value in ["white", "green"] {
+            run(&mut tape, &format!("kv put tea {value} --keyspace {keyspace}"));
+        }
+        tape.give("wipe n1; wipe n2; wipe n3; restart n1-n2-n3", 0);
+        tape.wait(5_000);
+
+        let get = format!("kv get tea --keyspace {keyspace}");
+        assert_has(&typed(&mut tape, &get), "Stale: it misses “green”");
+
+        run(&mut tape, &format!("kv put tea black --keyspace {keyspace}"));
+        let read = typed(&mut tape, &get);
+        assert!(read.starts_with("black") && !read.contains("Stale"), "{keyspace}: {read}");
+    }
+}
+
+#[test]
 fn settings_and_status_ask_the_running_cluster() {
     let mut tape = tab(Keyspace::Eventual, 1);
     assert_has(
@@ -100,6 +119,70 @@ fn settings_and_status_ask_the_running_cluster() {
 }
 
 #[test]
+fn a_restore_brings_back_the_values_and_siblings_of_all_keyspaces() {
+    let mut tape = one_key(3);
+    for line in [
+        "kv put drink tea --context ann",
+        "kv put drink milk --context bob",
+        "kv put note hello --keyspace causal",
+        "kv put seat ann --keyspace strong",
+    ] {
+        run(&mut tape, line);
+    }
+    assert_has(&typed(&mut tape, "kv backup monday"), "saved … keys in monday");
+    assert_has(&typed(&mut tape, "kv backup monday"), "monday is not empty");
+
+    for line in [
+        "kv put drink water",
+        "kv delete note --keyspace causal",
+        "kv put seat bob --keyspace strong",
+        "kv put dish soup",
+    ] {
+        run(&mut tape, line);
+    }
+    assert_has(&typed(&mut tape, "kv restore monday"), "restored … keys");
+
+    assert_has(&typed(&mut tape, "kv get drink"), "left 2 values");
+    assert!(!typed(&mut tape, "kv get drink").contains("water"));
+    assert_has(&typed(&mut tape, "kv get note --keyspace causal"), "hello");
+    assert_has(&typed(&mut tape, "kv get seat --keyspace strong"), "ann");
+    assert_has(&typed(&mut tape, "kv get dish"), "soup");
+}
+
+#[test]
+fn a_restored_key_gets_the_lifetime_that_it_had_left() {
+    let mut tape = one_key(3);
+    tape.give("strong_put n1 lock mine ttl=10s", 4_000);
+    run(&mut tape, "kv backup monday");
+    tape.wait(8_000);
+    assert_has(&typed(&mut tape, "kv get lock --keyspace strong"), "has no value");
+
+    run(&mut tape, "kv restore monday");
+    assert_has(&typed(&mut tape, "kv get lock --keyspace strong"), "mine");
+    tape.wait(8_000);
+    assert_has(&typed(&mut tape, "kv get lock --keyspace strong"), "has no value");
+}
+
+#[test]
+#[ignore = "slow"]
+fn backups_and_restores_work_under_load_and_report_faults() {
+    for keyspace in [Keyspace::Eventual, Keyspace::Causal, Keyspace::Strong] {
+        let mut tape = tab(keyspace, 1);
+        assert_has(&typed(&mut tape, "kv backup monday"), "saved 60 … keys in monday");
+        assert_has(&typed(&mut tape, "kv restore monday"), "restored 60 … keys");
+
+        tape.give("power n3", 100);
+        assert_has(&typed(&mut tape, "kv backup tuesday"), "no backup was made");
+        assert_has(&typed(&mut tape, "kv restore tuesday"), "tuesday has no backup");
+
+        tape.give("crash n2; crash n4-n5", 100);
+        if keyspace != Keyspace::Causal {
+            assert_has(&typed(&mut tape, "kv restore monday"), "run kv restore again");
+        }
+    }
+}
+
+#[test]
 fn a_wrong_command_says_what_to_type_instead() {
     let mut tape = tab(Keyspace::Eventual, 1);
     tape.give("slide requests 0; power n2; pause n3", 10);
@@ -108,7 +191,9 @@ fn a_wrong_command_says_what_to_type_instead() {
     for (line, advice) in [
         ("kv", "kv put KEY VALUE"),
         ("kv gte tea", "Did you mean get?"),
-        ("kv backup here", "It has put, get"),
+        ("kv recover here", "It has put, get"),
+        ("kv backup", "takes a folder"),
+        ("kv restore monday", "monday has no backup"),
         ("kv put tea", "a key and a value"),
         ("kv put tea earl grey", "Put quotes"),
         ("kv put tea 'earl", "quote is not closed"),

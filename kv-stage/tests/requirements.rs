@@ -1,6 +1,7 @@
 //! The test report links to the demos in `web/lessons/requirements`. Each must show what its captions say.
 
 use kv_stage::Tape;
+use kv_stage::scene::Server;
 
 use crate::{Reader, assert_has, script, scripts};
 
@@ -28,6 +29,13 @@ fn the_checks_of_every_demo_hold() {
 fn the_command_line_has_the_answers_that_the_captions_name() {
     for (demo, caption, answers) in [
         ("any-node", 3, "n1;green; … n2;green; … n3;green; … n4;green; … n5;green;"),
+        ("backups", 2, "kv backup monday;saved 41 keys in monday;"),
+        ("backups", 3, "kv scan --count;0;"),
+        (
+            "backups",
+            4,
+            "restored 41 keys;kv scan --count;41;kv get tea;green;from n1 and n3, in 40 ms;",
+        ),
         ("conflicts", 2, "get tea --context ann;black;green;"),
         ("disk-repair", 3, "--count --addr n1;40;"),
         ("handover", 3, "--addr n4;kv: the eventual keyspace has no value … from n4"),
@@ -45,6 +53,24 @@ fn the_command_line_has_the_answers_that_the_captions_name() {
         let screen: String = printed.iter().map(|line| format!("{};", line.text)).collect();
         assert_has(&screen, answers);
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn each_server_has_both_values_of_a_batch_or_neither() {
+    let values_at = |caption| -> Vec<String> {
+        let servers = at_caption("batches", caption).look().picture.servers;
+        let values_of = |server: &Server| {
+            let values: Vec<&str> = server.chips.iter().map(|word| word.text.as_str()).collect();
+            values.join(", ")
+        };
+        servers.iter().map(values_of).collect()
+    };
+    let first = "{c}item: milk, {c}price: 2";
+    let second = "{c}item: tea, {c}price: 5";
+
+    assert_eq!(values_at(2), [first, first, first]);
+    assert_eq!(values_at(3), [second, first, first]);
 }
 
 #[test]

@@ -143,24 +143,26 @@ impl OpenCall {
     }
 }
 
-/// Sends a request to a node. Returns the number under which the simulator will keep the answer.
+/// Like [`send`], for the request of a call.
 fn ask(world: &mut World, node: u16, request: Box<Request>) -> Result<usize, Failure> {
     if matches!(*request, Request::Strong { .. }) && world.config().shards != 1 {
         let message = "calls need a cluster with one shard of strong; nothing was changed";
         return Err(Failure::new(Code::InvalidRequest, message));
     }
 
+    send(world, node, *request).map_err(|ActionRefused(reason)| {
+        Failure::new(Code::InvalidRequest, format!("nothing was changed, because {reason}"))
+    })
+}
+
+/// Sends any request to a node. Returns the number under which the simulator will keep the answer.
+pub(crate) fn send(world: &mut World, node: u16, request: Request) -> Result<usize, ActionRefused> {
     // `act` does not return the request's number, so `next_ask` must predict it. But `act` first runs the events that
     // are due, and these may use up numbers. Run them now, so that the prediction is right.
     let no_event_limit = u64::MAX;
     world.run_until(world.now(), no_event_limit);
     let number = world.next_ask();
 
-    match world.act(Action::Ask { node, request }) {
-        Ok(()) => Ok(number),
-        Err(ActionRefused(reason)) => {
-            let message = format!("nothing was changed, because {reason}");
-            Err(Failure::new(Code::InvalidRequest, message))
-        }
-    }
+    world.act(Action::Ask { node, request: Box::new(request) })?;
+    Ok(number)
 }

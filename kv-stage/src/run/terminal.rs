@@ -7,12 +7,16 @@
 //! A wrong command is not refused. It is printed with its error, as in a real terminal, so that a replay shows it too.
 //!
 //! The real `kv` keeps what a client has seen in the file that `--context` names. Here, these *files* are in memory.
+//! So are the *folders* of backups.
 
+mod backup;
 mod parse;
+mod restore;
 mod screen;
 
 use std::collections::{BTreeMap, VecDeque};
 
+use bytes::Bytes;
 use kv_core::model::Keyspace;
 use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::EventualReply;
@@ -22,15 +26,17 @@ use kv_core::model::version::Context;
 use kv_sim::config::refuse;
 use kv_sim::{Action, ActionRefused, Choices, OperationRecord, Scan, ScanRecord, Verb, World};
 
+use self::backup::{Backup, BackupStep, Pages};
+use self::parse::{BACKUP_HELP, KeyTask, ScanTask, Task, parse};
 pub(crate) use self::parse::{COMMANDS, FLAGS, HELP, Invocation};
-use self::parse::{KeyTask, ScanTask, Task, parse};
+use self::restore::{Restore, RestoreStep, Writes};
 use self::screen::Screen;
 use super::answer_anomalies::is_read;
 use super::cluster::Cluster;
 use super::inventory::Inventory;
 use super::members::Members;
 use crate::scene::{Printed, State};
-use crate::words::name;
+use crate::words::{count, name, shortened};
 
 /// The most bytes of a line.
 const LINE_MAX: usize = 4_096;
@@ -38,7 +44,9 @@ const LINE_MAX: usize = 4_096;
 const WAITING_MAX: usize = 20;
 /// The most files of `--context`.
 const FILES_MAX: usize = 100;
-/// The simulator's number for the client of the first of these files. All other kinds of clients have lower numbers.
+/// The most folders with backups.
+const FOLDERS_MAX: usize = 20;
+/// The simulator's number for the client of the first file. All other kinds of clients have lower numbers.
 const FIRST_FILE_CLIENT: u16 = 3_000;
 /// For how many frames the page plays a request in slow motion, at most.
 const SLOW_FRAMES_MAX: u32 = 300;
@@ -52,6 +60,8 @@ pub(crate) struct Terminal {
     running: Option<RunningCommand>,
     /// The files of `--context`, by their names.
     files: BTreeMap<String, ContextFile>,
+    /// The complete backups, by the names of their folders.
+    folders: BTreeMap<String, Pages>,
 }
 
 /// A command that waits for the cluster.
@@ -75,6 +85,10 @@ enum Awaited {
     /// The end of a change of settings. The simulator keeps one growing list of the operator's errors, which had
     /// `errors_before` entries when the command began. An entry after those counts as this command's error.
     Settings { changed: Vec<Setting>, errors_before: usize },
+    /// The next page of a backup, which goes into `folder` once it is complete.
+    Backup { backup: Backup, folder: String },
+    /// The answers to the latest writes of a restore.
+    Restore(Restore),
 }
 
 /// What a file of `--context` holds.
@@ -167,13 +181,19 @@ impl Terminal {
             Awaited::Settings { changed, errors_before } => {
                 self.follow_settings(&cluster.world, running.node, changed, *errors_before)
             }
+            Awaited::Backup { backup, folder } => {
+                self.follow_backup(&mut cluster.world, backup, folder, &mut running.sent)
+            }
+            Awaited::Restore(restore) => {
+                self.follow_restore(&mut cluster.world, restore, &mut running.sent)
+            }
         };
         if has_ended {
             return;
         }
 
-        // The simulator ends an operation by itself, after a time that depends on the settings. A scan or a change of
-        // settings could wait forever, so the command gives up on those after `SILENCE_TIMEOUT`.
+        // The simulator ends an operation by itself, after a time that depends on the settings. Other commands could
+        // wait forever, so they give up after `SILENCE_TIMEOUT`.
         let ends_by_itself = matches!(running.awaited, Awaited::Operation { .. });
         if ends_by_itself || cluster.world.now() < running.sent + SILENCE_TIMEOUT {
             self.running = Some(running);
@@ -197,6 +217,7 @@ impl Terminal {
         let Invocation { node, task } = invocation;
         if matches!(task, Task::Help) {
             self.screen.output(HELP);
+            self.screen.output(BACKUP_HELP);
             return Ok(());
         }
 
@@ -218,6 +239,15 @@ impl Terminal {
                 let changed = changes.iter().map(|(setting, _)| *setting).collect();
                 members.set(cluster, changes)?;
                 Some(Awaited::Settings { changed, errors_before })
+            }
+            Task::Backup { folder } => {
+                self.check_new_folder(&folder)?;
+                let backup = Backup::begin(&mut cluster.world, node)?;
+                Some(Awaited::Backup { backup, folder })
+            }
+            Task::Restore { folder } => {
+                let writes = Writes::of(self.pages_in(&folder)?)?;
+                Some(Awaited::Restore(Restore::new(node, writes)))
             }
             Task::ShowSettings(wanted) => {
                 self.show_settings(&cluster.world, node, wanted);
@@ -276,6 +306,31 @@ impl Terminal {
             eventual: Context::default(),
         });
         Ok(file)
+    }
+
+    fn check_new_folder(&self, folder: &str) -> Result<(), ActionRefused> {
+        if self.folders.contains_key(folder) {
+            let folder = shortened(folder);
+            return refuse(format!(
+                "{folder} is not empty; nothing was changed. Choose a new folder"
+            ));
+        }
+        if self.folders.len() == FOLDERS_MAX {
+            return refuse(format!(
+                "there is room for {FOLDERS_MAX} backups; start over to make more"
+            ));
+        }
+        Ok(())
+    }
+
+    fn pages_in(&self, folder: &str) -> Result<&[Bytes], ActionRefused> {
+        let Some(pages) = self.folders.get(folder) else {
+            let folder = shortened(folder);
+            return refuse(format!(
+                "{folder} has no backup; nothing was restored. Make one with kv backup"
+            ));
+        };
+        Ok(pages)
     }
 
     fn show_settings(&mut self, world: &World, node: u16, wanted: Option<Setting>) {
@@ -373,6 +428,65 @@ impl Terminal {
         let Some(running_node) = world.node(node) else { return false };
         self.screen.settings(running_node.settings(), |setting| changed.contains(&setting));
         true
+    }
+
+    /// Lets a backup go on, and notes in `sent` when it sends a request. Returns whether the command has ended.
+    fn follow_backup(
+        &mut self,
+        world: &mut World,
+        backup: &mut Backup,
+        folder: &str,
+        sent: &mut Mono,
+    ) -> bool {
+        let saved = match backup.follow(world) {
+            Ok(BackupStep::Waits) => return false,
+            Ok(BackupStep::AskedForPage) => {
+                *sent = world.now();
+                return false;
+            }
+            Ok(BackupStep::Complete(pages)) => self.save(folder, pages),
+            Err(refused) => Err(refused),
+        };
+
+        if let Err(ActionRefused(reason)) = saved {
+            self.screen.error(&reason);
+            self.screen.remark("no backup was made; it needs all members".into());
+        }
+        true
+    }
+
+    /// Checks a complete backup, and puts it into its folder.
+    fn save(&mut self, folder: &str, pages: Pages) -> Result<(), ActionRefused> {
+        let keys = count(Writes::of(&pages)?.keys(), "key");
+        self.screen.remark(format!("saved {keys} in {}", shortened(folder)));
+        self.folders.insert(folder.into(), pages);
+        Ok(())
+    }
+
+    /// Like [`Self::follow_backup`], for a restore.
+    fn follow_restore(
+        &mut self,
+        world: &mut World,
+        restore: &mut Restore,
+        sent: &mut Mono,
+    ) -> bool {
+        match restore.follow(world) {
+            Ok(RestoreStep::Waits) => false,
+            Ok(RestoreStep::SentRound) => {
+                *sent = world.now();
+                false
+            }
+            Ok(RestoreStep::Complete { keys }) => {
+                self.screen.remark(format!("restored {}", count(keys, "key")));
+                true
+            }
+            Err(ActionRefused(reason)) => {
+                self.screen.error(&reason);
+                self.screen
+                    .remark("other keys may have been restored; run kv restore again".into());
+                true
+            }
+        }
     }
 }
 

@@ -76,6 +76,8 @@ pub(crate) enum Command<'a> {
     },
     /// Writes each key of the generated background traffic once.
     LoadAll,
+    /// Sends one batch of `eventual` to a node. It has a value for each key that is shown.
+    Batch(u16, Vec<String>),
     /// The words after `kv`, for the command line.
     Typed(&'a str),
     /// What an application asks of a node.
@@ -148,6 +150,9 @@ impl<'a> Command<'a> {
             ("set", ["all", ..]) => Self::SetAll(pairs(after_first_word(rest))?),
             ("kv", _) => Self::Typed(rest),
             ("call", _) => Self::Call(Box::new(ApplicationCall::parse(rest)?)),
+            ("batch", [node, values @ ..]) => {
+                Self::Batch(node_of(node)?, values.iter().map(|value| (*value).into()).collect())
+            }
             ("load", ["all"]) => Self::LoadAll,
             ("load", [node, keys, size @ ..]) => Self::parse_load(node, number(keys)?, size)?,
             ("reread", [node]) => Self::Reread(node_of(node)?),

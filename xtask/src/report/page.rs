@@ -32,7 +32,8 @@ repository, and paste the command. The first one takes several minutes. Success 
 ";
 
 const ABOUT_RUNS: &str = "\
-Each link opens a run that shows the requirement, often with fewer keys or faults than its test. The links need the playground, which `cargo xtask play` starts.
+Each link opens a run that shows the requirement, often with fewer keys or faults than its test. The links need the \
+playground, which `cargo xtask play` starts.
 ";
 
 const ABOUT_RELEASE_TESTS: &str = "\

@@ -150,7 +150,7 @@ const DYNAMO: &[Requirement] = &[
         name: "Batches",
         shows: "A power failure leaves all keys of a batch, or none.",
         test: quick(Area::Core, "a_power_failure_leaves_all_keys_of_a_batch_or_none"),
-        run: None,
+        run: Some("#scene/batches"),
     },
     Requirement {
         name: "Watches",
@@ -159,7 +159,7 @@ const DYNAMO: &[Requirement] = &[
             Area::Nodes,
             "a_watch_continues_on_another_node_until_all_owners_have_restarted",
         ),
-        run: None,
+        run: Some("#scene/watches"),
     },
     Requirement {
         name: "Slow links",
@@ -201,7 +201,7 @@ const DYNAMO: &[Requirement] = &[
         name: "Backups",
         shows: "All keys are restored, to the same cluster and to a new one.",
         test: full(Area::Nodes, "every_key_is_restored_in_the_same_and_in_a_new_cluster"),
-        run: None,
+        run: Some("#scene/backups"),
     },
 ];
 

@@ -9,6 +9,7 @@
 //! The reader can *pin* a slider, so that the script cannot move it.
 
 use kv_core::model::Keyspace;
+use kv_core::model::request::eventual::{Basis, EventualRequest, KeyWrite, QuorumOptions};
 use kv_core::model::time::Micros;
 use kv_sim::config::refuse;
 use kv_sim::{Action, ActionRefused};
@@ -93,6 +94,7 @@ impl Stage {
             Command::Show(keyspace, ref keys) => self.show(keyspace, keys),
             Command::Typed(line) => self.terminal.enter(line)?,
             Command::Call(ref call) => self.calls.begin(&mut cluster.world, call),
+            Command::Batch(node, ref values) => self.send_batch(node, values)?,
             Command::LoadAll => self.load_all()?,
             Command::With(ref extras) => setup.extras.clone_from(extras),
             Command::Sliders(ref names) => setup.sliders.clone_from(names),
@@ -223,6 +225,28 @@ impl Stage {
             self.send_unseen(write)?;
         }
         Ok(())
+    }
+
+    /// Writes one value to each key that is shown, in one request.
+    fn send_batch(&mut self, node: u16, values: &[String]) -> Result<(), ActionRefused> {
+        // The numbers of the whole cluster follow only writes of single keys, and would be wrong afterwards.
+        if self.cluster.is_whole() {
+            return refuse("a batch needs a figure without `with cluster`");
+        }
+        let setup = &self.cluster.setup;
+        if setup.keyspace != Keyspace::Eventual || setup.keys.len() != values.len() {
+            return refuse("a batch needs one value for each key of `eventual` that is shown");
+        }
+
+        let mut writes = Vec::new();
+        for (key, value) in setup.keys.iter().zip(values) {
+            let key = key.clone().into();
+            let value = Some(value.clone().into());
+            writes.push(KeyWrite { key, value, basis: Basis::ReadFirst, ttl: None });
+        }
+
+        let batch = EventualRequest::Batch { writes, options: QuorumOptions::default() };
+        self.cluster.world.act(Action::Ask { node, request: Box::new(batch.into()) })
     }
 
     /// Sends a request that belongs to no client of the figure, and lets a millisecond pass.

@@ -64,6 +64,10 @@ fn chart_labels(invocation: &Invocation) -> Vec<String> {
         }
     }
 
+    if invocation.is_restore() {
+        labels.push("restore".into());
+    }
+
     if let Some(operation) = invocation.operation() {
         let key = text(operation.key());
         match operation.verb() {

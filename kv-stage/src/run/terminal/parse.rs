@@ -14,7 +14,7 @@ use kv_sim::{ClientOperation, Verb};
 use crate::scene::Spelling;
 use crate::words::{listed, shortened};
 
-/// What `kv help` prints.
+/// What `kv help` prints about the [`COMMANDS`].
 pub(crate) const HELP: &str = "\
 kv put KEY VALUE
 kv get KEY
@@ -28,7 +28,10 @@ kv settings [NAME [VALUE]]...
 --if-absent, --if-match REV (strong)
 --limit N, --count, --keys-only (scan)";
 
-/// The commands, each with its other names and its options.
+/// What `kv help` prints about the [`BACKUP_COMMANDS`].
+pub(super) const BACKUP_HELP: &str = "kv backup DIR, kv restore DIR";
+
+/// The commands that the console of real nodes has too, each with its other names and its options.
 pub(crate) const COMMANDS: [Spelling; 7] = [
     Spelling {
         name: "put",
@@ -51,6 +54,12 @@ pub(crate) const COMMANDS: [Spelling; 7] = [
     Spelling { name: "help", aliases: &["--help", "-h"], options: &[] },
 ];
 
+/// The commands that only the playground has, because the backup of real nodes belongs in a real folder.
+const BACKUP_COMMANDS: [Spelling; 2] = [
+    Spelling { name: "backup", aliases: &[], options: &["addr"] },
+    Spelling { name: "restore", aliases: &[], options: &["addr"] },
+];
+
 /// The options that take no value.
 pub(crate) const FLAGS: [&str; 3] = ["if-absent", "count", "keys-only"];
 
@@ -67,6 +76,8 @@ pub(super) enum Task {
     Status,
     ShowSettings(Option<Setting>),
     ChangeSettings(Vec<(Setting, u64)>),
+    Backup { folder: String },
+    Restore { folder: String },
     Help,
 }
 
@@ -102,6 +113,10 @@ impl Invocation {
             Task::Key(task) => Some(&task.operation),
             _ => None,
         }
+    }
+
+    pub(crate) fn is_restore(&self) -> bool {
+        matches!(self.task, Task::Restore { .. })
     }
 
     pub(crate) fn changed_settings(&self) -> &[(Setting, u64)] {
@@ -145,6 +160,8 @@ pub(super) fn parse(line: &str, keyspace: Keyspace) -> Result<Invocation, String
         ("settings", []) => Task::ShowSettings(None),
         ("settings", [name]) => Task::ShowSettings(Some(setting_named(name)?)),
         ("settings", pairs) => Task::ChangeSettings(parse_changes(pairs)?),
+        ("backup", [folder]) => Task::Backup { folder: (*folder).into() },
+        ("restore", [folder]) => Task::Restore { folder: (*folder).into() },
         ("help", _) => Task::Help,
         (name, _) => return Err(usage(name)),
     };
@@ -293,19 +310,21 @@ fn usage(command: &str) -> String {
         "put" => "takes a key and a value, as in kv put tea green",
         "status" => return "kv status takes no arguments".into(),
         "scan" => "takes at most one prefix, as in kv scan te",
+        "backup" | "restore" => &format!("takes a folder, as in kv {command} monday"),
         _ => &format!("takes one key, as in kv {command} tea"),
     };
     format!("kv {command} {example}. Put quotes around text with spaces")
 }
 
 fn command_named(name: &str) -> Result<&'static Spelling, String> {
-    for command in &COMMANDS {
+    let commands = COMMANDS.iter().chain(&BACKUP_COMMANDS);
+    for command in commands.clone() {
         if command.name == name || command.aliases.contains(&name) {
             return Ok(command);
         }
     }
 
-    let names = COMMANDS.map(|command| command.name);
+    let names: Vec<&str> = commands.map(|command| command.name).collect();
     let no_prefix = "";
     let advice = advice(name, &names, no_prefix);
     Err(format!("the playground has no command {:?}. {advice}", shortened(name)))
