@@ -26,7 +26,7 @@ pub(crate) struct Options {
 
 /// Tests all requirements, or runs one part of the release tests. A failure is recorded, too.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let mut report = Report { page: Page::read()?, commit: commit()?, failed: Vec::new() };
+    let mut report = Report { commit: commit()?, failed: Vec::new() };
     if options.part.is_empty() {
         report.test_requirements()?;
     } else {
@@ -40,7 +40,6 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 /// One run of this command.
 struct Report {
-    page: Page,
     /// The commit that is being tested.
     commit: String,
     /// The commands that have failed so far.
@@ -80,8 +79,11 @@ impl Report {
         }
 
         let outcome = Outcome { has_passed: result.is_ok(), date: &today()?, commit: &self.commit };
-        self.page.set(command, outcome);
-        self.page.write()
+
+        // Another run may have recorded its part meanwhile, so the page is read only now.
+        let mut page = Page::read()?;
+        page.set(command, outcome);
+        page.write()
     }
 }
 
