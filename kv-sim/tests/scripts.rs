@@ -56,6 +56,13 @@ macro_rules! test_folders {
 
 test_folders!(quorum, membership, failure, settings, recovery, strong, causal);
 
+/// The scenarios in which much simulated time passes.
+#[test]
+#[ignore = "slow"]
+fn long() {
+    run_all::<ScriptRunner>("long", 1);
+}
+
 #[test]
 #[ignore = "slow"]
 fn a_trial_can_be_converted_to_a_script() {

@@ -111,6 +111,7 @@ fn latency_grows_with_each_quorum() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sixth_server_takes_about_a_sixth_of_the_copies() {
     let mut tape = tab(Keyspace::Eventual, 1);
     tape.act("add").unwrap();
@@ -127,6 +128,7 @@ fn a_sixth_server_takes_about_a_sixth_of_the_copies() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_partitions_of_a_new_server_arrive_one_after_the_other() {
     let mut tape = tab(Keyspace::Eventual, 1);
     let focus = Focus { view: View::Ring, node: 0, peer: None, partition: None, bucket: None };
@@ -152,6 +154,7 @@ fn the_partitions_of_a_new_server_arrive_one_after_the_other() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crashed_server_falls_behind_and_catches_up() {
     for keyspace in TABS {
         let mut tape = tab(keyspace, 1);
@@ -170,6 +173,7 @@ fn a_crashed_server_falls_behind_and_catches_up() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_claimed_key_is_counted_until_it_expires() {
     let mut tape = tab(Keyspace::Strong, 1);
     let before = stats(&tape.look())[0].keys;
@@ -355,6 +359,7 @@ fn every_fault_and_its_offer_leave_the_tab_as_it_is() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_crash_of_a_leader_leaves_a_gap_and_a_new_term() {
     let mut tape = tab(Keyspace::Strong, 1);
     let term = tape.overview().recent.term;
@@ -387,6 +392,7 @@ fn the_follower_that_is_cut_off_is_in_the_shown_shard() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_recording_carries_traffic_commands_sliders_and_charts() {
     let mut first = tab(Keyspace::Causal, 7);
     first.give("slide requests 20; power n2", 1_500);
@@ -412,6 +418,7 @@ fn a_follower_that_is_cut_off_in_the_book_times_out_within_ten_seconds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_views_still_tell_the_truth_when_every_server_is_down() {
     let focus = |view| Focus { view, node: 0, peer: None, partition: None, bucket: None };
     for keyspace in TABS {
@@ -468,6 +475,7 @@ fn no_offer_of_a_card_makes_its_own_change_fail() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_thumb_stays_in_place_while_its_value_stays() {
     let mut tape = tab(Keyspace::Eventual, 1);
     let places = |tape: &Tape| {
@@ -489,6 +497,7 @@ fn a_thumb_stays_in_place_while_its_value_stays() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_frozen_server_is_not_called_healthy() {
     let mut tape = tab(Keyspace::Eventual, 1);
     tape.give("pause n4", 4_000);

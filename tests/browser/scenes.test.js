@@ -67,7 +67,7 @@ test('a value is saved at one node and read at another', async ({ page }) => {
   await expect(client(page, 'laptop').locator('li').last()).toHaveText(/eggs\s+read/);
 });
 
-test('a node that was down gets what it missed @quick', async ({ page }) => {
+test('a node that was down gets what it missed', async ({ page }) => {
   await figure(page, 'n4').click();
   await save(page);
   await shows(page, 'n2', 'hints? for n4');

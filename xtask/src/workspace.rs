@@ -24,8 +24,10 @@ pub(crate) fn cargo() -> Command {
 }
 
 /// Builds a program of `xtask/src/bin`, and returns its path.
+///
+/// The build has a low priority, because the page needs its generator only after the longer build of the WASM module.
 pub(crate) fn generator(name: &str) -> Result<PathBuf> {
-    shell::run(&mut build_generator(name))?;
+    shell::run(&mut shell::in_background(&build_generator(name)))?;
     Ok(target_folder()?.join("debug").join(name))
 }
 

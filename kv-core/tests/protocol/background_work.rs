@@ -103,6 +103,7 @@ fn replicas_flush_at_different_moments() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replica_with_a_backlog_flushes_no_tiny_tables() {
     const KEYS: usize = 600;
     let mut net = cluster(3);

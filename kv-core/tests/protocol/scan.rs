@@ -86,6 +86,7 @@ fn a_scan_shows_all_values_that_concurrent_writes_left() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_page_of_one_record_moves_little_between_nodes() {
     for (members, asked) in [(3, 0), (9, 0), (9, 1), (9, 2)] {
         let mut net = Net::cluster(members);

@@ -85,7 +85,7 @@ fn test_budgets(sources: &[Source]) -> [Budget; 2] {
     let advice = "move one to the full tier";
     [
         Budget { what: "quick tests of `nodes`", count: nodes, limit: 173, advice },
-        Budget { what: "quick tests of `browser`", count: browser, limit: 12, advice },
+        Budget { what: "quick tests of `browser`", count: browser, limit: 11, advice },
     ]
 }
 

@@ -213,6 +213,7 @@ fn observe(machine: &mut Machine, change: Change, range: &Range) -> Observed {
 }
 
 #[test]
+#[ignore = "slow"]
 fn clients_cannot_tell_where_values_are_stored() {
     let mut apart = Machine::new();
     let mut inline = Machine::without_large_values();
