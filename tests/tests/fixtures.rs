@@ -18,6 +18,13 @@ const TOO_OLD: &str = "too-old";
 /// The release before this one.
 const EARLIER: &str = "0.4.0";
 
+/// The release whose fixture lacks [`large_value`]. Later releases store such a value apart from its key.
+const WITHOUT_LARGE_VALUE: &str = "0.4.0";
+
+fn large_value() -> String {
+    "tile".repeat(250)
+}
+
 fn fixtures() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures")
 }
@@ -33,11 +40,11 @@ fn the_folders_and_backups_of_all_supported_releases_open() {
         let folder = tempfile::tempdir().unwrap();
         let mut opened = with_secret(folder.path(), "n1");
         copy(&release.join("data"), &opened.data);
-        check(opened.start().wait_healthy());
+        check(opened.start().wait_healthy(), &release);
         for backup in ["stream", "backup"] {
             let mut restored = with_secret(folder.path(), backup);
             restored.add_arguments(&["--restore", release.join(backup).to_str().unwrap()]);
-            check(restored.start().wait_healthy());
+            check(restored.start().wait_healthy(), &release);
         }
     }
 }
@@ -120,6 +127,7 @@ fn write_fixture(fixture: &Path) {
         }
         node.delete(&format!("/v1/{keyspace}/keys/gone")).expect(200);
     }
+    node.store("/v1/strong/keys/map", large_value().as_bytes());
     node.post("/v1/strong/sessions", b"").expect(200);
     node.kv(&["compact"]).ok();
     let empty = node.get("/v1/eventual/keys/cart").header("kv-context").to_owned();
@@ -146,7 +154,7 @@ fn write_fixture(fixture: &Path) {
     copy(&node.data, &fixture.join("data"));
 }
 
-fn check(node: &NodeProcess) {
+fn check(node: &NodeProcess, release: &Path) {
     node.get("/v1/strong/keys/city").expect(401);
     let token = format!("Bearer {}", log_in(node));
     let get = |path: &str, status| -> Answer {
@@ -164,6 +172,9 @@ fn check(node: &NodeProcess) {
     assert_eq!(get("/v1/eventual/keys/cart", 300).header("kv-siblings"), "2");
     get(&format!("/v1/strong/leases/{}", get("/v1/strong/keys/lock", 200).header("kv-lease")), 200);
     assert_eq!(get("/config", 200).json()["siblings_max"], 7);
+    if !release.ends_with(WITHOUT_LARGE_VALUE) {
+        assert_eq!(get("/v1/strong/keys/map", 200).text(), large_value());
+    }
 }
 
 /// A node that may have users.
