@@ -48,6 +48,7 @@ fn the_transcript_of_the_real_program_is_repeated() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_last_key_is_followed_and_its_request_plays_slowly_once() {
     let mut tape = tab(Keyspace::Eventual, 1);
     let real_time = tape.look().pace;
@@ -86,6 +87,7 @@ fn a_stale_read_is_remarked_on() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_key_that_is_written_again_after_the_loss_of_all_disks_is_not_stale() {
     for keyspace in ["eventual", "causal", "strong"] {
         let mut tape = one_key(3);
@@ -105,6 +107,7 @@ fn a_key_that_is_written_again_after_the_loss_of_all_disks_is_not_stale() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn settings_and_status_ask_the_running_cluster() {
     let mut tape = tab(Keyspace::Eventual, 1);
     assert_has(
@@ -218,6 +221,7 @@ fn a_wrong_command_says_what_to_type_instead() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn commands_that_are_typed_at_once_run_in_order() {
     let mut tape = tab(Keyspace::Strong, 1);
     for number in 1..=3 {

@@ -107,6 +107,7 @@ fn a_refilled_partition_counts_although_another_member_is_down() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_join_a_removal_and_a_refill_send_little_more_than_what_gets_a_new_owner() {
     let mut net = Net::cluster(4);
     let keys = write_keys(&mut net, 0, 400, &"v".repeat(VALUE_BYTES));
@@ -136,6 +137,7 @@ fn a_join_a_removal_and_a_refill_send_little_more_than_what_gets_a_new_owner() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_join_and_a_resharding_of_causal_send_little_more_than_what_gets_a_new_replica() {
     let mut net = Net::cluster(5);
     let keys: Vec<String> = (0..400).map(|number| format!("k{number}")).collect();

@@ -15,13 +15,13 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use kv_core::model::error::Code;
 use kv_core::model::request::Request;
-use kv_sim::{Action, ActionRefused, World};
+use kv_sim::{ActionRefused, World};
 
 pub(crate) use self::parse::ApplicationCall;
 use self::parse::Task;
 use self::replies::Failure;
 use self::watch::Watch;
-use super::cluster::Cluster;
+use super::cluster::{Cluster, send};
 use crate::notice::{CallReply, Notice, NoticeBody};
 use crate::scene::State;
 
@@ -153,16 +153,4 @@ fn ask(world: &mut World, node: u16, request: Box<Request>) -> Result<usize, Fai
     send(world, node, *request).map_err(|ActionRefused(reason)| {
         Failure::new(Code::InvalidRequest, format!("nothing was changed, because {reason}"))
     })
-}
-
-/// Sends any request to a node. Returns the number under which the simulator will keep the answer.
-pub(crate) fn send(world: &mut World, node: u16, request: Request) -> Result<usize, ActionRefused> {
-    // `act` does not return the request's number, so `next_ask` must predict it. But `act` first runs the events that
-    // are due, and these may use up numbers. Run them now, so that the prediction is right.
-    let no_event_limit = u64::MAX;
-    world.run_until(world.now(), no_event_limit);
-    let number = world.next_ask();
-
-    world.act(Action::Ask { node, request: Box::new(request) })?;
-    Ok(number)
 }

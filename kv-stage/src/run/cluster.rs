@@ -11,6 +11,7 @@ use std::rc::Rc;
 
 use kv_core::model::Keyspace;
 use kv_core::model::id::{NodeId, PartitionId};
+use kv_core::model::request::Request;
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
@@ -279,4 +280,16 @@ impl Cluster {
         };
         format!("{prefix}{verb} {} {}", name(node), quoted(key))
     }
+}
+
+/// Sends any request to a node. Returns the number under which the simulator will keep the answer.
+pub(crate) fn send(world: &mut World, node: u16, request: Request) -> Result<usize, ActionRefused> {
+    // `act` does not return the request's number, so `next_ask` must predict it. But `act` first runs the events that
+    // are due, and these may use up numbers. Run them now, so that the prediction is right.
+    let no_event_limit = u64::MAX;
+    world.run_until(world.now(), no_event_limit);
+    let number = world.next_ask();
+
+    world.act(Action::Ask { node, request: Box::new(request) })?;
+    Ok(number)
 }

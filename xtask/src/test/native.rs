@@ -20,7 +20,9 @@ use crate::{protobuf, setup, shell, workspace};
 /// The most tests of real nodes that run at once, however many cores there are, because they share one disk.
 const CLUSTERS_MAX: usize = 6;
 /// The targets of `unit`. Optimizing them would take longer than their tests do, so they are always debug builds.
-const UNITS: [&str; 3] = ["--lib", "--bins", "--examples"];
+///
+/// Of the programs, only xtask has tests of its own. The others keep their code in libraries.
+const UNITS: [&str; 3] = ["--lib", "--bin=xtask", "--examples"];
 
 /// Installs what the tests of real nodes run besides `kv`.
 pub(super) fn install(selection: &Selection<'_>) -> Result<()> {

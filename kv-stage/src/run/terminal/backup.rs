@@ -10,7 +10,7 @@ use kv_core::backup::{Position, Progress};
 use kv_sim::config::refuse;
 use kv_sim::{ActionRefused, World};
 
-use crate::run::calls::send;
+use crate::run::cluster::send;
 
 /// The pages of a complete backup. The run is cloned for rewinding, and the clones share the pages.
 pub(super) type Pages = Rc<[Bytes]>;

@@ -19,7 +19,7 @@ use kv_core::model::version::Context;
 use kv_sim::config::refuse;
 use kv_sim::{ActionRefused, World};
 
-use crate::run::calls::send;
+use crate::run::cluster::send;
 
 /// The most writes that are sent at once.
 const ROUND_WRITES_MAX: usize = 32;
