@@ -32,7 +32,7 @@ test.describe('on a phone without scripts', () => {
         isListed: document.querySelector('.pages [aria-current]') !== null,
       }));
       for (const id of ['', ...found.ids]) addresses.add(page.url() + id);
-      for (const link of found.links) links.add(link.replace(/#(figure|challenge)\/.*/, ''));
+      for (const link of found.links) links.add(link.replace(/#(figure|challenge|scene)\/.*/, ''));
       const { broken, width, isListed } = found;
       expect
         .soft({ broken, width, isListed }, folder)
