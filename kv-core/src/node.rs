@@ -430,6 +430,11 @@ impl Node {
         // The timer brings an input at `review_at`. If none comes until much later, the process was paused.
         self.requests.users_mut().expect_input(self.review_at);
     }
+
+    /// Brings a rare review forward, because it may now have work: to lead a group, or to leave one.
+    fn review_soon(&mut self, now: Now) {
+        self.review_at = self.review_at.min(now.mono + REVIEW_INTERVAL);
+    }
 }
 
 /// Settling, which follows each input, and halting.

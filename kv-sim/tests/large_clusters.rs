@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use kv_core::model::id::ShardId;
+use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::raft::RaftRole;
 use kv_sim::nemesis::Nemesis;
@@ -184,4 +186,34 @@ fn the_time_for_recovery_begins_when_a_narrow_link_has_delivered_its_backlog() {
     let schedule = Schedule::of(&world.run());
     let report = trial::of_schedule(&schedule, &Requirements::default()).unwrap();
     assert_eq!(report.violation, None);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_member_that_leads_nothing_leaves_a_shard_without_waiting_for_its_rare_review() {
+    let holds_shard = |world: &World, node| {
+        let groups = world.view(node).unwrap().groups;
+        groups.iter().any(|group| group.group == ShardId(0).group())
+    };
+
+    for seed in 1..=4 {
+        let mut world = idle_cluster(seed);
+        let changes =
+            vec![(Setting::ReadQuorum, 1), (Setting::WriteQuorum, 1), (Setting::Replicas, 1)];
+        world.act(Action::Set { node: 0, changes }).unwrap();
+
+        let has_moved = |world: &World| {
+            let layout = world.layout().unwrap();
+            layout.holders(ShardId(0)).count() == 1 && layout.shards[0].settled
+        };
+        let deadline = world.now() + Micros::from_millis(30_000);
+        while !has_moved(&world) {
+            assert!(world.now() < deadline, "seed {seed}: the shard does not move");
+            pass(&mut world, 10);
+        }
+
+        pass(&mut world, 1_000);
+        let holders = (0..NODES).filter(|node| holds_shard(&world, *node)).count();
+        assert_eq!(holders, 1, "seed {seed}");
+    }
 }

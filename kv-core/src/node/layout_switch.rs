@@ -130,6 +130,7 @@ fn pass_to_parts(
 
     // The members may have changed, so the metadata group must review who its voters are.
     node.metadata.request_review();
+    node.review_soon(now);
     node.with_settings(now, SettingsInForce::refresh);
     node.peers.adopt(now, &layout, &node.settings);
     let was_removed = !node.cluster.is_member();

@@ -32,7 +32,7 @@ impl Node {
         }
 
         self.groups.settle(now.mono, &mut self.store, disk, &mut self.out);
-        self.report_group_events();
+        self.report_group_events(now);
 
         let installed = self.install_metadata_snapshot(now, disk);
         let applied = self.apply_metadata_entries(now, disk);
@@ -47,7 +47,7 @@ impl Node {
 
     /// Records the events of all groups, and passes on those that concern other parts. Also tells `Cluster` who leads
     /// and who votes in the metadata group.
-    fn report_group_events(&mut self) {
+    fn report_group_events(&mut self, now: Now) {
         while let Some((group, event)) = self.groups.next_event() {
             self.out.event(EventKind::Raft { group, event });
             self.keyspaces.strong.on_raft_event(group, event);
@@ -67,6 +67,9 @@ impl Node {
             {
                 // The metadata group then checks whether it has the right voters.
                 self.metadata.request_review();
+            }
+            if let RaftEvent::Elected { .. } | RaftEvent::Removed = event {
+                self.review_soon(now);
             }
         }
 
