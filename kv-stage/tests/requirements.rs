@@ -57,6 +57,16 @@ fn the_command_line_has_the_answers_that_the_captions_name() {
 
 #[test]
 #[ignore = "slow"]
+fn the_read_of_a_restored_key_is_not_counted_as_stale() {
+    let samples = at_caption("backups", 4).overview().samples;
+    let reads: u64 = samples.iter().map(|sample| sample.reads).sum();
+    let stale: u64 = samples.iter().map(|sample| sample.stale).sum();
+
+    assert_eq!((reads, stale), (1, 0));
+}
+
+#[test]
+#[ignore = "slow"]
 fn each_server_has_both_values_of_a_batch_or_neither() {
     let values_at = |caption| -> Vec<String> {
         let servers = at_caption("batches", caption).look().picture.servers;
@@ -66,7 +76,7 @@ fn each_server_has_both_values_of_a_batch_or_neither() {
         };
         servers.iter().map(values_of).collect()
     };
-    let first = "{c}item: milk, {c}price: 2";
+    let first = "{c}item: jam, {c}price: 2";
     let second = "{c}item: tea, {c}price: 5";
 
     assert_eq!(values_at(2), [first, first, first]);

@@ -79,7 +79,7 @@ fn is_rewritten_after_total_loss(
         let has_same_key = write.operation.key() == read.operation.key();
         is_confirmed && has_same_key && !is_read(write) && write.called >= lost_at
     });
-    later_writes.any(|write| !misses(read, write))
+    later_writes.any(|write| write_missed_by(read, write).is_none())
 }
 
 /// The first time by which every node has been wiped since `start`.
@@ -146,8 +146,8 @@ fn values_read(record: &OperationRecord) -> Vec<&Bytes> {
 }
 
 /// Whether a read lacks a write that the `witness` had made or seen before that read began.
-pub(crate) fn misses(read: &OperationRecord, witness: &OperationRecord) -> bool {
-    write_missed_by(read, witness).is_some()
+pub(crate) fn misses(world: &World, read: &OperationRecord, witness: &OperationRecord) -> bool {
+    write_missed_by(read, witness).is_some() && !is_rewritten_after_total_loss(world, witness, read)
 }
 
 /// The write that a read lacks, although the `witness` had made or seen it before that read began.

@@ -176,9 +176,9 @@ impl Inventory {
     }
 
     /// Whether a read has missed the latest write of its key, even a write that the simulator has since forgotten.
-    pub(crate) fn is_missed_by(&self, read: &OperationRecord) -> bool {
+    pub(crate) fn is_missed_by(&self, world: &World, read: &OperationRecord) -> bool {
         let entry = self.entries.get(read.operation.key());
-        entry.is_some_and(|entry| misses(read, &entry.latest))
+        entry.is_some_and(|entry| misses(world, read, &entry.latest))
     }
 
     /// Updates the owners of all keys if the layout has changed.

@@ -345,9 +345,9 @@ fn is_stale(cluster: &Cluster, inventory: &Inventory, read: &OperationRecord) ->
     }
 
     // Both sources are needed: the simulator forgets old writes, and the inventory lacks those since the last sample.
-    if inventory.is_missed_by(read) {
+    if inventory.is_missed_by(&cluster.world, read) {
         return true;
     }
     let mut writes = cluster.world.operations().filter(|record| !is_read(record));
-    writes.any(|write| misses(read, write))
+    writes.any(|write| misses(&cluster.world, read, write))
 }

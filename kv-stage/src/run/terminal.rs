@@ -370,7 +370,7 @@ impl Terminal {
         }
 
         // Unlike the real `kv`, the playground knows the latest write of each key, and can point out a stale read.
-        let is_stale = is_read(record) && inventory.is_missed_by(record);
+        let is_stale = is_read(record) && inventory.is_missed_by(&cluster.world, record);
         self.screen.outcome(cluster, record, is_stale);
         true
     }
