@@ -21,7 +21,7 @@ use crate::model::request::strong::{
 use crate::model::time::Micros;
 use crate::primitives::rng::Rng;
 use crate::storage::disk::memory::MemoryDisk;
-use crate::storage::{Direction, StoreOptions};
+use crate::storage::{Direction, StoreOptions, Waits};
 use crate::strong::command::CommandLimits;
 
 const SHARD: ShardId = ShardId(0);
@@ -100,6 +100,18 @@ impl Machine {
             let result = job.run(&mut self.disk);
             self.store.job_done(id, result, &mut self.disk);
         }
+    }
+
+    /// Repeats an attempt until it returns true, and carries out its reads in between. Returns how often it waited.
+    fn count_waits(&mut self, mut attempt: impl FnMut(&mut Self) -> bool) -> u32 {
+        let mut waits = 0;
+        while !attempt(self) {
+            waits += 1;
+            while let Some((id, read)) = self.store.next_prefetch() {
+                self.store.prefetched(id, read.run(&self.disk).as_ref());
+            }
+        }
+        waits
     }
 
     fn transact(
@@ -251,6 +263,34 @@ fn each_part_of_a_past_revision_gets_far_although_its_keys_were_deleted_since() 
     let range = Range { revision: Some(Revision(2)), ..Range::of(KeyRange::ALL) };
     let (listing, _) = machine.view().read_part(&range, u64::MAX, 100).unwrap();
     assert!(listing.count >= 15, "{}", listing.count);
+}
+
+#[test]
+fn a_watch_reads_no_records_of_changes_that_cannot_fit_into_its_answer() {
+    let reads_of_watch = |bounds: Bounds| {
+        // The keys are written in no order, so the records of neighbouring changes are in different blocks.
+        let mut machine = Machine::new();
+        for number in 0..500 {
+            let key = format!("k{:03}", number * 137 % 500);
+            machine.transact([put(&key, Lifetime::Unlimited)]).unwrap();
+        }
+        machine.disk.set_slow_reads(true);
+
+        let reads_before = machine.disk.reads();
+        let mut waits = Waits::default();
+        machine.count_waits(|Machine { state, store, disk, .. }| {
+            let answer = store.attempt(&mut waits, disk, |store, disk| {
+                state.view(LogTime(0), store, disk).changes(&KeyRange::ALL, Revision::FIRST, bounds)
+            });
+            answer.map(Result::unwrap).is_ready()
+        });
+        machine.disk.reads() - reads_before
+    };
+
+    let room_for_one_change = Bounds { changes: 1, ..BOUNDS };
+    let bytes_for_one_change = Bounds { bytes: 1, ..BOUNDS };
+    assert_ne!(reads_of_watch(room_for_one_change), 0);
+    assert_eq!(reads_of_watch(bytes_for_one_change), reads_of_watch(room_for_one_change));
 }
 
 #[test]

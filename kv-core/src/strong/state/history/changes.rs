@@ -40,6 +40,8 @@ struct RevisionCollector<'a> {
     keys: &'a KeyRange,
     bounds: Bounds,
     found: Vec<(Revision, Event)>,
+    /// The size that the changes of the found events will have at least.
+    bytes: u64,
     examined: usize,
     /// The revision whose events are being read.
     open_revision: Option<Revision>,
@@ -55,6 +57,7 @@ impl<'a> RevisionCollector<'a> {
             keys,
             bounds,
             found: Vec::new(),
+            bytes: 0,
             examined: 0,
             open_revision: None,
             last_complete: None,
@@ -72,6 +75,7 @@ impl<'a> RevisionCollector<'a> {
         self.examined += 1;
         if self.keys.contains(&event.key) {
             self.room_in_revision.spend(event.key.len() as u64 + event.old_bytes);
+            self.bytes += RECORD_BYTES + event.key.len() as u64;
             self.found.push((revision, event));
         } else {
             // The event of another key counts as an event, but without its bytes.
@@ -80,7 +84,9 @@ impl<'a> RevisionCollector<'a> {
     }
 
     fn is_full(&self) -> bool {
-        self.found.len() >= self.bounds.changes as usize || self.examined >= self.bounds.events
+        self.found.len() >= self.bounds.changes as usize
+            || self.bytes >= self.bounds.bytes
+            || self.examined >= self.bounds.events
     }
 
     fn discard_after(&mut self, last_kept: Revision) {

@@ -4,7 +4,6 @@ use super::*;
 use crate::format::strong::EventPlace;
 use crate::model::release::ClusterVersion;
 use crate::model::request::strong::{Compare, Operand, Order, Relation};
-use crate::storage::Waits;
 use crate::storage::disk::Disk;
 use crate::strong::{ValueMismatch, check_large_values};
 
@@ -26,18 +25,6 @@ impl Machine {
         }
         machine.disk.set_slow_reads(true);
         machine
-    }
-
-    /// Repeats an attempt until it returns true, and carries out its reads in between. Returns how often it waited.
-    fn count_waits(&mut self, mut attempt: impl FnMut(&mut Self) -> bool) -> u32 {
-        let mut waits = 0;
-        while !attempt(self) {
-            waits += 1;
-            while let Some((id, read)) = self.store.next_prefetch() {
-                self.store.prefetched(id, read.run(&self.disk).as_ref());
-            }
-        }
-        waits
     }
 
     /// Applies a change as the leader of an upgraded cluster encodes it.
