@@ -51,3 +51,13 @@ test('each outage is marked once, and a choice of the operator never', () => {
     { frame: frameAt(25_000), label: 'n2: silent' },
   ]);
 });
+
+test('an outage is named after the member that has failed, even if a missing leader was noticed first', () => {
+  const withoutLeader = momentAt(5, ['no_leader']);
+  withoutLeader.diagnosis.findings[0]!.members = [];
+  const onset = frameAt(5_000);
+  expect(onsetsOf([withoutLeader])).toEqual([{ frame: onset, label: 'no leader' }]);
+
+  const moments = [withoutLeader, momentAt(10, ['silent']), momentAt(15, ['disk_full'])];
+  expect(onsetsOf(moments)).toEqual([{ frame: onset, label: 'n2: silent' }]);
+});

@@ -122,17 +122,33 @@ export function merged(live: Sample[], recorded: Sample[]): Sample[] {
   return samples;
 }
 
-/** A label for the time axis at each moment in which something began to fail. */
+/**
+ * A label for the time axis at each moment in which something began to fail.
+ *
+ * A node can miss its leader some seconds before it suspects a member. So the label comes from the first moment of the
+ * outage that names a member, if there is one.
+ */
 export function onsetsOf(moments: Moment[]): Act[] {
-  const onsets: Act[] = [];
+  const namesMember = ({ diagnosis }: Moment) => diagnosis.findings[0]!.members.length > 0;
+
+  return outagesOf(moments).map((outage) => {
+    const first = outage[0]!;
+    return { frame: frameAt(first.at_ms), label: labelOf(outage.find(namesMember) ?? first) };
+  });
+}
+
+/** Each unbroken series of moments in which something has failed. */
+function outagesOf(moments: Moment[]): Moment[][] {
+  const outages: Moment[][] = [];
   let wasTroubled = false;
 
   for (const moment of moments) {
     const troubled = isTroubled(moment.diagnosis);
-    if (troubled && !wasTroubled) onsets.push({ frame: frameAt(moment.at_ms), label: labelOf(moment) });
+    if (troubled && !wasTroubled) outages.push([]);
+    if (troubled) outages.at(-1)!.push(moment);
     wasTroubled = troubled;
   }
-  return onsets;
+  return outages;
 }
 
 /** The most urgent finding in a few words, such as "n3: silent". */
