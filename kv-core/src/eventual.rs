@@ -253,6 +253,7 @@ impl Eventual {
     /// Continues open operations under a new layout, and begins this node's part of a move.
     pub fn on_layout(&mut self, env: &mut Env<'_>) {
         let Self { replica, coordinator, scans, repairs, handoff, .. } = self;
+        replica.owner_changes.follow_layout(env.layout);
         coordinator.with(env, replica).follow_layout();
         scans.follow_layout(env, replica);
         replica.follow_layout(env.layout);

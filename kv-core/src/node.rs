@@ -478,7 +478,7 @@ impl Node {
             self.cluster.on_partitions_sent(now, sent, eventual.is_sending(), &mut self.out);
         }
 
-        self.cluster.review_move(self.peers.view(), self.store.is_full(), &mut self.out);
+        self.cluster.review_move(now.mono, &self.peers, self.store.is_full(), &mut self.out);
     }
 
     /// Reports it if this node has done its part of the current stage of a move of partitions. Returns whether it has.

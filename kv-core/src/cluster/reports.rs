@@ -22,11 +22,18 @@ use crate::model::ring::layout::Layout;
 use crate::model::ring::moves::{MovePhase, PhaseId};
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono, Now};
-use crate::peers::View;
+use crate::peers::Peers;
 
 /// In a large cluster, a member waits this long, times the number of members, before it reports its part of a move.
 /// Every report reaches all members, and the next node that joins restarts the move, which makes the report worthless.
 const REPORT_DELAY_PER_MEMBER: Micros = Micros::from_millis(30);
+
+/// For how many round trips the leader waits before it lets further partitions enter `Joint`. Each new phase makes the
+/// open scans start again, so they need the time in between.
+const PHASE_PAUSE_ROUND_TRIPS: u64 = 6;
+
+/// The limit of that pause, so that a member with very slow links does not hold up the move.
+const PHASE_PAUSE_MAX: Micros = Micros::from_millis(5_000);
 
 /// What this node has achieved, and must report until the layout shows it.
 #[derive(Clone, Debug)]
@@ -39,6 +46,8 @@ pub(super) struct Reports {
     move_report_at: Mono,
     /// Whether the leader must check if partitions can begin another phase.
     must_review_move: bool,
+    /// The earliest time at which the leader lets further partitions enter `Joint`.
+    next_joint_at: Mono,
     /// The shards led by this node that have reached their placement, with the epoch of that placement. Each is
     /// reported until the layout says that it has settled.
     settled_shards: BTreeMap<ShardId, Epoch>,
@@ -51,6 +60,7 @@ impl Reports {
             sent_partitions: Vec::new(),
             move_report_at: now,
             must_review_move: false,
+            next_joint_at: now,
             settled_shards: BTreeMap::new(),
         }
     }
@@ -122,7 +132,13 @@ impl Cluster {
 
     /// As the leader, lets moving partitions begin another phase where that is due. Does nothing unless the layout has
     /// changed, or the retry timer has fired, since the last call.
-    pub fn review_move(&mut self, peers: &View, is_own_disk_full: bool, out: &mut Outbox) {
+    pub(crate) fn review_move(
+        &mut self,
+        now: Mono,
+        peers: &Peers,
+        is_own_disk_full: bool,
+        out: &mut Outbox,
+    ) {
         let is_due = core::mem::take(&mut self.reports.must_review_move);
         let me = self.me.node;
         let Some(layout) = &self.layout else { return };
@@ -130,11 +146,18 @@ impl Cluster {
             return;
         }
 
-        let is_up = |node| peers.can_reach(node);
+        let view = peers.view();
+        let is_up = |node| view.can_reach(node);
         let is_full =
-            |node| if node == me { is_own_disk_full } else { peers.full().contains(&node) };
+            |node| if node == me { is_own_disk_full } else { view.full().contains(&node) };
         let is_fit = |node| is_up(node) && !is_full(node);
         for command in partition_moves::next_phases(layout, is_up, is_fit) {
+            if let ClusterCommand::BeginPhase { next: MovePhase::Joint, .. } = command {
+                if now < self.reports.next_joint_at {
+                    continue; // The retry timer brings another review.
+                }
+                self.reports.next_joint_at = now + pause_between_phases(peers);
+            }
             // A refused proposal is made again at the next review.
             let _ = self.propose(command, out);
         }
@@ -244,4 +267,9 @@ impl Cluster {
                 .propose(ClusterCommand::UpdateMember { node, address, placement, release }, out);
         }
     }
+}
+
+fn pause_between_phases(peers: &Peers) -> Micros {
+    let longest_round_trip = peers.round_trips().map(|(_, took)| took.0).max().unwrap_or(0);
+    Micros(PHASE_PAUSE_ROUND_TRIPS * longest_round_trip).min(PHASE_PAUSE_MAX)
 }

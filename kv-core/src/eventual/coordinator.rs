@@ -275,30 +275,35 @@ impl ActiveCoordinator<'_, '_> {
     /// Repeats to a peer the requests that it has not answered.
     pub(super) fn on_link_up(&mut self, peer: NodeId) {
         for correlation in self.open.select(|operation| !operation.is_answered()) {
-            let Some((call, state)) = call_and_state(self.open, correlation) else { continue };
-            match state {
-                State::Read(read) => match &read.phase {
-                    // A read *repairs* the owners that have answered with a stale copy: it sends them the merged one.
-                    // The peer is such an owner, and has not confirmed its repair.
-                    Phase::Repairing(repair)
-                        if read.receipt.repaired.contains(&peer) && !repair.is_held_by(peer) =>
-                    {
-                        let merged = repair.merged().clone();
-                        self.repair_replica(correlation, Confirmation::Awaited, peer, &merged);
-                    }
-                    _ if call.readers.awaits(peer) => {
-                        call.readers.ask(self.env, correlation, &call.plan, peer);
-                    }
-                    _ => {}
-                },
-                State::Write(write) => write.ask(self.env, correlation, call, |node| node == peer),
-                State::Draft { .. } | State::Forwarded { .. } => {}
-            }
+            self.ask_again(correlation, peer);
         }
     }
 
-    /// Adapts to a new layout, in which a key may have other owners: starts each read again, and sends each write to
-    /// the owners that have not confirmed it.
+    /// Repeats one operation's request to a peer, if that has not answered it.
+    fn ask_again(&mut self, correlation: CorrelationId, peer: NodeId) {
+        let Some((call, state)) = call_and_state(self.open, correlation) else { return };
+        match state {
+            State::Read(read) => match &read.phase {
+                // A read *repairs* the owners that have answered with a stale copy: it sends them the merged one.
+                // The peer is such an owner, and has not confirmed its repair.
+                Phase::Repairing(repair)
+                    if read.receipt.repaired.contains(&peer) && !repair.is_held_by(peer) =>
+                {
+                    let merged = repair.merged().clone();
+                    self.repair_replica(correlation, Confirmation::Awaited, peer, &merged);
+                }
+                _ if call.readers.awaits(peer) => {
+                    call.readers.ask(self.env, correlation, &call.plan, peer);
+                }
+                _ => {}
+            },
+            State::Write(write) => write.ask(self.env, correlation, call, |node| node == peer),
+            State::Draft { .. } | State::Forwarded { .. } => {}
+        }
+    }
+
+    /// Adapts to a new layout, in which a key may have other owners. Sends each write to the owners that have not
+    /// confirmed it, and continues each read.
     pub(super) fn follow_layout(&mut self) {
         for correlation in self.open.select(|_| true) {
             let Some(operation) = self.open.get_mut(&correlation) else { continue };
@@ -307,10 +312,27 @@ impl ActiveCoordinator<'_, '_> {
                 write.ask(self.env, correlation, &operation.call, |_| true);
                 self.answer_write_if_decided(correlation);
             } else if operation.is_reading() {
-                self.restart_read_with_new_id(correlation);
+                self.continue_read_in_new_layout(correlation);
             }
         }
         self.hedging.follow_layout(self.env.layout);
+    }
+
+    /// Starts a read again if its key has other owners now. Otherwise, the answers so far stay valid.
+    fn continue_read_in_new_layout(&mut self, correlation: CorrelationId) {
+        let Some((call, State::Read(read))) = call_and_state(self.open, correlation) else {
+            return;
+        };
+        if read.receipt.epoch < self.replica.owner_changes.last_of(call.plan.partition) {
+            return self.restart_read_with_new_id(correlation);
+        }
+
+        // A reader that has just started, or runs release 0.4.0, may have refused the earlier epoch all the same.
+        let me = self.replica.id();
+        let others = Vec::from_iter(call.readers.asked().filter(|node| *node != me));
+        for node in others {
+            self.ask_again(correlation, node);
+        }
     }
 
     /// Starts a read again, so that late answers to its earlier requests do not count.

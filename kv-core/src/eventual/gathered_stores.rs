@@ -50,9 +50,10 @@ impl Gathered {
         key: Bytes,
         object: Object,
     ) {
-        // A message from an older layout must be refused, which `store_alone` does.
+        // A message for outdated owners must be refused, which `store_alone` does.
+        let partition = env.layout.ring.partition_of(&key);
         let may_share_record = self.is_in_frame
-            && !sender.has_older_layout(env)
+            && !sender.has_outdated_owners(replica, partition)
             && self.senders.first().is_none_or(|first| first.from == sender.from)
             && self.objects.len() < OBJECTS_MAX
             && object.value_bytes() < LARGE_BYTES;
@@ -101,7 +102,7 @@ impl Gathered {
     }
 }
 
-/// Stores the objects of one message, and answers it. Refuses a message that was sent under an older layout.
+/// Stores the objects of one message, and answers it. Refuses a message whose sender has missed a change of the owners.
 pub(super) fn store_alone(
     env: &mut Env<'_>,
     replica: &mut Replica,
@@ -110,7 +111,9 @@ pub(super) fn store_alone(
     objects: &[(Bytes, Object)],
 ) {
     let partition = objects.first().map(|(key, _)| env.layout.ring.partition_of(key));
-    let stored = if sender.has_older_layout(env) {
+    let is_outdated =
+        partition.is_some_and(|partition| sender.has_outdated_owners(replica, partition));
+    let stored = if is_outdated {
         send_layout(env, sender.from);
         Err(Refusal::StaleEpoch)
     } else {

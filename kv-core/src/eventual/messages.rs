@@ -130,8 +130,6 @@ impl Eventual {
         let Self { replica, scans, repairs, .. } = self;
         match message {
             Scanning::Scan { correlation, epoch, range } => {
-                // An older epoch is accepted if no partition has moved since.
-                let epoch = scans.effective_epoch(epoch, env.layout);
                 replica.on_scan(env, Sender { from, correlation, epoch }, &range, waits);
             }
             Scanning::Scanned { correlation, part: Ok(part) }

@@ -17,6 +17,7 @@ pub(super) mod changes;
 pub(super) mod damaged_keys;
 pub(super) mod dot_counters;
 pub(super) mod merkle;
+mod owner_changes;
 pub(super) mod partition_clock;
 mod repair_traffic;
 pub(super) mod watch_feed;
@@ -30,6 +31,7 @@ use self::changes::{Changes, ClockChange};
 use self::damaged_keys::Restores;
 use self::dot_counters::Counters;
 use self::merkle::{Trees, bucket_of};
+use self::owner_changes::OwnerChanges;
 use self::partition_clock::PartitionClocks;
 use self::repair_traffic::Traffic;
 use self::watch_feed::Feed;
@@ -77,6 +79,7 @@ pub(super) struct Replica {
     trees: Trees,
     /// The disk reads that the building of trees waits for.
     build_waits: Waits,
+    pub(super) owner_changes: OwnerChanges,
     pub(super) feed: Feed,
     pub(super) restores: Restores,
     pub(super) traffic: Traffic,
@@ -100,6 +103,7 @@ impl Replica {
             loss_count: 0,
             trees: Trees::without_partitions(),
             build_waits: Waits::default(),
+            owner_changes: OwnerChanges::default(),
             feed: Feed::new(incarnation, boot),
             restores: Restores::default(),
             traffic: Traffic::default(),

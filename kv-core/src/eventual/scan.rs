@@ -41,13 +41,11 @@ use crate::model::request::eventual::{EventualReply, Record, ScanRequest};
 use crate::model::request::{Coverage, KEY_BYTES, ReplyLimit};
 use crate::model::ring::Ring;
 use crate::model::ring::layout::Layout;
-use crate::model::ring::moves::Move;
 use crate::model::ring::quorums::{Need, Needs};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono, Wall};
 use crate::model::timers::earliest;
 use crate::model::version::{Clock, Object};
-use crate::primitives::hash;
 use crate::requests::{Answer, InFlight, OpenRequest, Origin, rules};
 use crate::storage::Waits;
 
@@ -85,10 +83,8 @@ const PAUSE_FOR_REPAIR: Micros = Micros::from_millis(100);
 #[derive(Clone, Debug, Default)]
 pub(super) struct Scans {
     open: InFlight<Scan>,
-    /// A hash of the *placement*: the fields of the layout that say who holds what. Many new layouts leave it the same.
-    placement_hash: u64,
-    /// The first epoch in which this node has seen the current placement.
-    placement_since: Epoch,
+    /// The last change of the owners. No open round has begun before it.
+    owners_since: Epoch,
 }
 
 /// A page that this node is collecting for a client.
@@ -816,16 +812,10 @@ impl Scans {
     /// Adapts to a new layout. If keys may have moved, each scan starts its current round again. Otherwise, the answers
     /// so far stay valid.
     pub(super) fn follow_layout(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
-        let Layout { cluster, members, ring_epoch, replicas, moving, .. } = env.layout;
-        let stage = moving.as_ref().map(|moving| moving.since);
-        let moving_partitions = moving.iter().flat_map(Move::partitions);
-        let phases =
-            Vec::from_iter(moving_partitions.map(|(partition, moving)| (partition, moving.since)));
-        let placement_hash =
-            hash::of_value(&(cluster, members, ring_epoch, replicas, stage, phases));
-        if self.placement_hash == placement_hash {
+        let last_change = replica.owner_changes.last();
+        if self.owners_since == last_change {
             // The others may have refused the requests that were sent under the earlier layout.
-            for &node in members.keys() {
+            for &node in env.layout.members.keys() {
                 if node != replica.id() {
                     self.ask_again(env, node);
                 }
@@ -833,22 +823,11 @@ impl Scans {
             return;
         }
 
-        self.placement_hash = placement_hash;
-        self.placement_since = env.layout.epoch;
+        self.owners_since = last_change;
         for mut scan in self.open.take_all() {
             scan.unowned_answers = None;
             self.begin_round(env, replica, scan);
         }
-    }
-
-    /// The epoch to assume for a request that another node has sent in the epoch `asked_in`. A replica refuses requests
-    /// from earlier epochs. But if no data has moved since `asked_in`, the request counts as one of the current epoch.
-    ///
-    /// Each change of the cluster's users begins a new epoch. Without this exception, frequent changes could keep a
-    /// member with a slow disk from ever answering.
-    pub(super) fn effective_epoch(&self, asked_in: Epoch, layout: &Layout) -> Epoch {
-        let is_same_placement = self.placement_since <= asked_in;
-        if is_same_placement { asked_in.max(layout.epoch) } else { asked_in }
     }
 
     /// Repeats to a node the requests that it has not answered.

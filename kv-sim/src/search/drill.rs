@@ -27,6 +27,7 @@ mod link_cuts;
 mod long_history;
 mod long_range;
 mod lost_folders;
+mod moving_reads;
 mod namesake;
 mod open_watch;
 mod progress;
@@ -183,6 +184,7 @@ pub const DRILLS: &[Drill] = &[
     drill("operations", "lost majority", recovery::lost_majority),
     drill("operations", "deposed survivor", recovery::deposed_survivor),
     drill("operations", "damaged logs", recovery::damaged_logs),
+    drill("progress", "reads during a move", moving_reads::during_move),
     drill("progress", "failed join", unfinished_move::failed_join),
     drill("status", "move with members down", unfinished_move::with_members_down),
 ];

@@ -12,8 +12,9 @@
 //!
 //! A *reply limit* is the size that a client's answer may have. Anything larger is refused.
 //!
-//! Each request names the sender's *epoch*, the number of its layout. The replica refuses an older epoch and sends its
-//! own layout along. Otherwise, a read and a write could use different owners, and their quorums might not overlap.
+//! Each request names the sender's *epoch*, the number of its layout. If the owners have changed since, the replica
+//! refuses the request, and sends its own layout along. Otherwise, a read and a write could use different owners, and
+//! their quorums might not overlap.
 
 use alloc::boxed::Box;
 use core::task::Poll;
@@ -61,8 +62,9 @@ pub(crate) struct Sender {
 }
 
 impl Sender {
-    pub(crate) fn has_older_layout(&self, env: &Env<'_>) -> bool {
-        self.epoch < env.layout.epoch
+    /// Whether the sender has missed a change of the owners of a partition.
+    pub(crate) fn has_outdated_owners(&self, replica: &Replica, partition: PartitionId) -> bool {
+        self.epoch < replica.owner_changes.last_of(partition)
     }
 }
 
@@ -192,13 +194,13 @@ impl Replica {
         digest: Option<u64>,
     ) -> Result<(), ReadFault> {
         let Sender { from, correlation, .. } = sender;
-        if sender.has_older_layout(env) {
+        let partition = env.layout.ring.partition_of(key);
+        if sender.has_outdated_owners(self, partition) {
             send_layout(env, from);
             self.refuse_fetch(env, sender, key, Refusal::StaleEpoch);
             return Ok(());
         }
 
-        let partition = env.layout.ring.partition_of(key);
         let (seen, seen_at) = self.clock_for_reads(partition);
         let found = load(env, partition, key)?;
 
@@ -263,7 +265,7 @@ impl Replica {
         waits: &mut Waits,
     ) {
         let Sender { from, correlation, .. } = sender;
-        let part = if sender.has_older_layout(env) {
+        let part = if sender.epoch < self.owner_changes.last() {
             send_layout(env, from);
             Err(Refusal::StaleEpoch)
         } else {

@@ -13,8 +13,8 @@
 //!
 //! # Why reads see every write
 //!
-//! Nodes learn of a phase at different times, but a replica refuses requests from an epoch before its own. n3 sends
-//! for the second time only once it knows of `Joint`, so from then on it answers no request that ignores n4.
+//! Nodes learn of a phase at different times, but a replica refuses requests from before the phase that it knows.
+//! n3 sends for the second time only once it knows of `Joint`, so from then on it answers no request that ignores n4.
 //!
 //! - A write that n3 has confirmed before is passed on to n4. So it keeps its number of copies.
 //! - A later request that ignores n4 can only count n1 and n2, which are among the new owners, too.
