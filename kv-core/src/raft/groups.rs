@@ -216,7 +216,7 @@ impl Groups {
                 group.step_aside(now, successor);
                 self.touched.insert(*id);
             } else if !group.is_leader() {
-                group.stand_last();
+                group.stand_last(now);
             }
         }
     }

@@ -23,8 +23,12 @@ const REST_AFTER_TRANSFER_TIMEOUTS: u64 = 3;
 /// For how many election timeouts after resigning a replica does not step aside again.
 const REST_AFTER_RESIGNING_TIMEOUTS: u64 = 60;
 
-/// For how many election timeouts a leader that has resigned lets the others stand first.
+/// For how many election timeouts a replica that works badly lets the others stand first in a term without a leader.
 const HEAD_START_TIMEOUTS: u64 = 3;
+
+/// The same for a leader that has resigned. Its last messages may arrive late, and make the others refuse each other
+/// once. So each of them gets two attempts.
+const HEAD_START_AFTER_RESIGNING_TIMEOUTS: u64 = 5;
 
 /// The last attempt of a replica to [step aside](Group::step_aside). [`Group::stand_last`] also uses its `yields_until`
 /// to delay a follower.
@@ -36,6 +40,8 @@ pub(super) struct StepAsideAttempt {
     rests_until: Mono,
     /// The replica does not stand for election before this time.
     yields_until: Mono,
+    /// The last term in which the replica had no leader, and gave the others a head start.
+    yielded_in: Term,
 }
 
 impl StepAsideAttempt {
@@ -102,7 +108,8 @@ impl Group {
         if is_rested && self.transfer(now, to).is_ok() {
             let rests_until = now + self.core.election_timeouts(REST_AFTER_TRANSFER_TIMEOUTS);
             // `yields_until: now` means no delay. Only a leader that resigns lets the others stand first.
-            self.core.step_aside = StepAsideAttempt { term, rests_until, yields_until: now };
+            self.core.step_aside =
+                StepAsideAttempt { term, rests_until, yields_until: now, ..self.core.step_aside };
         }
     }
 
@@ -113,15 +120,26 @@ impl Group {
         self.core.send(successor, After::Nothing, RaftBody::TimeoutNow);
         self.become_follower(now, None);
 
-        self.core.step_aside.yields_until = now + self.core.election_timeouts(HEAD_START_TIMEOUTS);
+        self.core.step_aside.yields_until =
+            now + self.core.election_timeouts(HEAD_START_AFTER_RESIGNING_TIMEOUTS);
         self.core.step_aside.rests_until =
             now + self.core.election_timeouts(REST_AFTER_RESIGNING_TIMEOUTS);
     }
 
     /// Makes a follower that works badly the last to stand for election if the leader falls silent. It waits for two
     /// election timeouts, and the random timers of the others are all shorter than that.
-    pub(super) fn stand_last(&mut self) {
-        let after_others = self.core.last_contact + self.core.election_timeouts(2);
+    ///
+    /// It also waits if it has just lost the leadership, or if the others have split their votes. That happens only once
+    /// in each term, so it still leads if nobody else can.
+    pub(super) fn stand_last(&mut self, now: Mono) {
+        let mut after_others = self.core.last_contact + self.core.election_timeouts(2);
+
+        let has_no_leader = matches!(self.role, Role::Follower(_)) && self.core.leader.is_none();
+        if has_no_leader && self.core.step_aside.yielded_in < self.core.term {
+            self.core.step_aside.yielded_in = self.core.term;
+            after_others = after_others.max(now + self.core.election_timeouts(HEAD_START_TIMEOUTS));
+        }
+
         let attempt = &mut self.core.step_aside;
         attempt.yields_until = attempt.yields_until.max(after_others);
     }
