@@ -81,16 +81,24 @@ impl Operations {
 
     /// Chooses the node for the next attempt: the hint, else the leader, else a guess. `None` if the request must wait.
     pub(super) fn choose_node(&self, env: &Env<'_>, search: Search) -> Option<NodeId> {
+        let is_holder = |node| env.layout.holders(search.shard).any(|holder| holder == node);
+
+        // A leaving member that has handed the shard over cannot lead it, and may be removed before it can say so.
+        let shard = env.layout.shards.get(search.shard.0 as usize);
+        let is_settled = shard.is_some_and(|shard| shard.settled);
+        let is_leaving = |node| env.layout.leaving().any(|leaving| leaving == node);
+        let may_lead = |node: &NodeId| !is_settled || is_holder(*node) || !is_leaving(*node);
+        let hint = search.hint.filter(may_lead);
+
         // The known leader may be out of date if this node or that leader is no longer a holder. A removed replica is
         // never told of the next leader, and a removed leader steps down. In these cases, the attempts take turns: one
         // asks the known leader, and the next ignores it, so that a stale name cannot block the request.
-        let is_holder = |node| env.layout.holders(search.shard).any(|holder| holder == node);
-        let leader = search.leader.filter(|leader| {
+        let leader = search.leader.filter(may_lead).filter(|leader| {
             let is_even_attempt = search.tries.is_multiple_of(2);
             is_even_attempt || (is_holder(self.me) && is_holder(*leader))
         });
 
-        if let Some(named) = search.hint.or(leader)
+        if let Some(named) = hint.or(leader)
             && self.can_ask(env, named)
         {
             return Some(named);
