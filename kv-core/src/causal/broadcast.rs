@@ -74,6 +74,9 @@ struct Backlog {
     /// range tells `deliverable` that it can step over them.
     stored_early: Option<RangeInclusive<u64>>,
 
+    /// The counter of the first write in the last message that has brought any.
+    last_received: Option<u64>,
+
     /// The last large repair of each other replica.
     repairs: BTreeMap<NodeId, RepairProgress>,
 }
@@ -108,7 +111,14 @@ impl Backlog {
             lacked_since: now,
             repeat_at: now,
         };
+        let is_first_report = !self.repairs.contains_key(&peer);
         let repair = self.repairs.entry(peer).or_insert(first_repair);
+
+        // The exception is the last broadcast, which may have reached the replica while its report was on the way.
+        let lacks_only_last = self.last_received.is_some_and(|counter| counter <= first_lacked);
+        if is_first_report && lacks_only_last {
+            return false;
+        }
 
         // A replica is stuck if it lacks the same write as in its last report. The message may be lost, or only slow.
         let is_stuck = repair.first_lacked == first_lacked;
@@ -208,6 +218,7 @@ impl Broadcast {
 
     /// Adds received writes to the backlogs, if they are from the other replicas of the shard.
     pub(super) fn receive(&mut self, me: Actor, updates: Vec<Arc<Update>>) {
+        let first_dot = updates.first().map(|update| update.version.dot);
         for update in updates {
             // Writes of other generations are ignored here, because they arrive with a copy.
             let actor = update.version.dot.actor;
@@ -215,6 +226,12 @@ impl Broadcast {
             if is_peer && me.span.contains(partition_of(&update.key)) {
                 self.add_to_backlog(update);
             }
+        }
+
+        if let Some(CausalDot { actor, counter }) = first_dot
+            && let Some(backlog) = self.backlogs.get_mut(&actor)
+        {
+            backlog.last_received = Some(counter);
         }
     }
 
