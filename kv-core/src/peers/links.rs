@@ -50,6 +50,9 @@ use crate::model::id::{NodeId, Replica};
 use crate::model::message::Hello;
 use crate::model::time::Mono;
 
+/// The size of the parts into which a shell splits a large message. At 100 Mbit/s, one occupies a link for 5 ms.
+pub const PART_BYTES: usize = 64 << 10;
+
 /// Identifies a connection within this process.
 pub type ConnectionId = u64;
 

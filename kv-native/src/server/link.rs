@@ -24,8 +24,7 @@ pub(crate) const LINK: &str = "/ws/peer";
 /// versions.
 pub(crate) const MESSAGE_BYTES_MAX: usize = (64 << 20) + (8 << 20);
 
-/// The size of the parts into which a large message is split. At 100 Mbit/s, one occupies a link for 5 ms.
-pub(crate) const PART_BYTES: usize = 64 << 10;
+pub(crate) use kv_core::peers::links::PART_BYTES;
 
 /// The most messages in one frame.
 pub(crate) const FRAME_MESSAGES_MAX: usize = 64;

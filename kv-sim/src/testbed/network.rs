@@ -211,11 +211,16 @@ impl Network {
         let connection = self.known_connection(from, to);
         let config = self.config;
         // With limited bandwidth, the message first waits in the sender's queue.
-        let leaves = self.queue_at_sender(now, from, to, lane, &envelope);
+        let departure = self.queue_at_sender(now, from, to, lane, &envelope);
 
         // Random numbers are drawn even if the message cannot arrive, so a cut does not affect later
         // messages.
-        let delivery = self.direction(from, to).draw_delivery(leaves, &config, lane);
+        let direction = self.direction(from, to);
+        let delivery = if departure.can_be_overtaken {
+            direction.draw_delivery_of_large(departure.at, &config)
+        } else {
+            direction.draw_delivery(departure.at, &config, lane)
+        };
         let lost = delivery.lost || is_cut || connection.is_none();
 
         let kind = envelope.message.name();

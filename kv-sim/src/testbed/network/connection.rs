@@ -17,11 +17,20 @@ use kv_core::io::Input;
 use kv_core::model::id::NodeId;
 use kv_core::model::message::{Envelope, Lane};
 use kv_core::model::time::{Micros, Mono};
-use kv_core::peers::links::{BacklogLimits, Connection, Links, Parcel, Verdict};
+use kv_core::peers::links::{BacklogLimits, Connection, Links, PART_BYTES, Parcel, Verdict};
 use kv_core::primitives::codec;
 
-use super::wire::SimWire;
+use super::wire::{Outgoing, SimWire};
 use super::{Link, Network, NodeLinks, Notice, pair};
+
+/// How a message leaves its sender.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Departure {
+    /// When its last byte has left.
+    pub(super) at: Mono,
+    /// Whether later messages of its lane may leave before it.
+    pub(super) can_be_overtaken: bool,
+}
 
 /// How long after its last message a link becomes dormant. It is much shorter than on a server, so that it happens
 /// in small clusters, whose nodes all gossip with each other.
@@ -188,7 +197,7 @@ impl Network {
         BacklogLimits { small: full.small.min(queue / 16), moving: queue, ..full }
     }
 
-    /// Queues a message. Returns when its last byte has left the sender, which is at once unless a limit applies.
+    /// Queues a message. It leaves at once, unless a limit applies.
     pub(super) fn queue_at_sender(
         &mut self,
         now: Mono,
@@ -196,23 +205,26 @@ impl Network {
         to: u16,
         lane: Lane,
         envelope: &Envelope,
-    ) -> Mono {
-        let Some(bandwidth) = self.bandwidth else { return now };
+    ) -> Departure {
+        let at_once = Departure { at: now, can_be_overtaken: false };
+        let Some(bandwidth) = self.bandwidth else { return at_once };
         let is_link_limited = bandwidth.only.is_none_or(|node| node == from || node == to);
         if lane != Lane::Bulk || !is_link_limited {
-            return now;
+            return at_once;
         }
 
         let peer = self.id_of(to);
         let links = self.links_of(from);
         // Without a connection, the message is lost anyway.
-        let Some(wire) = links.wire(now, peer) else { return now };
-        let bytes = codec::encode(envelope).len() as u64;
-        // A client may get its answer before the copies of its write arrive, and then send more. So copies can pile up.
-        let can_pile_up = envelope.message.is_copy();
-        let leaves = wire.add(now, bytes, can_pile_up, bandwidth.per_second);
+        let Some(wire) = links.wire(now, peer) else { return at_once };
+
+        let bytes = codec::encode(envelope).len();
+        let is_copy = envelope.message.is_copy();
+        let can_be_overtaken = bytes > PART_BYTES && envelope.message.is_independent();
+        let message = Outgoing { bytes: bytes as u64, is_copy, can_be_overtaken };
+        let at = wire.add(now, message, bandwidth.per_second);
         links.on_queued(now, peer);
-        leaves
+        Departure { at, can_be_overtaken }
     }
 
     /// Closes a connection if its queue has no room for another message. Returns whether it did.

@@ -21,6 +21,8 @@ pub(super) struct Direction {
     pub(super) own_config: Option<LinkConfig>,
     /// When the last message of each lane arrives. The index is the `Lane` as a number.
     last_arrivals: [Mono; 2],
+    /// When the last of the large messages arrives that others may overtake.
+    last_large_arrival: Mono,
     /// The number of the connection that the latest notice has announced; `None` if it has announced that there is no
     /// connection. The notice may still be in flight.
     pub(super) announced_connection: Option<u64>,
@@ -42,18 +44,20 @@ impl Direction {
             rng,
             own_config: None,
             last_arrivals: [Mono::default(); 2],
+            last_large_arrival: Mono::default(),
             announced_connection: None,
         }
     }
 
     /// When the last message or notice arrives, or has arrived.
     pub(super) fn last_arrival(&self) -> Mono {
-        self.last_arrivals[0].max(self.last_arrivals[1])
+        self.last_arrivals[0].max(self.last_arrivals[1]).max(self.last_large_arrival)
     }
 
     /// Forgets the messages in flight, so that later ones no longer wait for them.
     pub(super) fn forget_arrival_times(&mut self) {
         self.last_arrivals = Default::default();
+        self.last_large_arrival = Mono::default();
     }
 
     /// Decides whether and when a message arrives that is sent now. Unless it is reordered, it arrives after
@@ -86,12 +90,22 @@ impl Direction {
         Delivery { arrives, lost, duplicate }
     }
 
+    /// Like [`Self::draw_delivery`], for a large message of the bulk lane that holds up no later one.
+    pub(super) fn draw_delivery_of_large(&mut self, now: Mono, config: &NetworkConfig) -> Delivery {
+        let before = self.last_arrivals;
+        let delivery = self.draw_delivery(now, config, Lane::Bulk);
+        self.last_arrivals = before;
+        self.last_large_arrival = self.last_large_arrival.max(delivery.arrives);
+        delivery
+    }
+
     /// When a notice about the link arrives that is sent now: after all earlier messages and before all later
     /// ones.
     pub(super) fn schedule_notice(&mut self, now: Mono, config: &NetworkConfig) -> Mono {
         let link = self.own_config.unwrap_or_else(|| config.link());
         let latency = draw_latency(&mut self.rng, link, config);
-        self.append_to_lanes(now + latency, &[Lane::Urgent, Lane::Bulk])
+        let earliest = self.last_large_arrival.max(now + latency);
+        self.append_to_lanes(earliest, &[Lane::Urgent, Lane::Bulk])
     }
 
     /// Puts a message or a notice at the end of these lanes, and returns when it arrives. That is at `earliest`, unless

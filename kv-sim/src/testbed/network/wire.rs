@@ -3,6 +3,8 @@
 //! With limited bandwidth, messages with bulk data leave one after the other. This file computes when each has left,
 //! and how many bytes still wait. The core reads that *backlog* through the trait [`Wire`], to slow clients down or to
 //! close a stuck link. Only sizes and times are kept here. The network holds the messages themselves.
+//!
+//! As on a server, a large message lets later ones pass if their order does not matter.
 
 use alloc::collections::VecDeque;
 
@@ -12,12 +14,28 @@ use kv_core::peers::links::{Backlog, Wire};
 /// The messages that have not left completely.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SimWire {
-    queue: VecDeque<Waiting>,
+    /// The messages that keep their order.
+    ordered: VecDeque<Waiting>,
+    /// The large messages that others overtake.
+    large: VecDeque<Waiting>,
+    /// When the link has had the time to send all of them.
+    busy_until: Mono,
     /// The totals, in which a message counts as waiting until its last byte has left.
     backlog: Backlog,
 }
 
-/// A message in the queue.
+/// What a wire must know about a message.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Outgoing {
+    pub(super) bytes: u64,
+    /// Whether the message is a copy of a write. A client may get its answer before the copies arrive, and then send
+    /// more. So copies can pile up.
+    pub(super) is_copy: bool,
+    /// Whether the message is large, and no later one builds on it.
+    pub(super) can_be_overtaken: bool,
+}
+
+/// A message in a queue.
 #[derive(Clone, Copy, Debug)]
 struct Waiting {
     /// When the first byte leaves.
@@ -41,13 +59,26 @@ impl Waiting {
 
 impl SimWire {
     /// Queues a message on a connection that sends `per_second` bytes in a second. Returns when its last byte has left.
-    pub(super) fn add(&mut self, now: Mono, bytes: u64, is_copy: bool, per_second: u64) -> Mono {
-        let begins = self.queue.back().map_or(now, |last| last.ends.max(now));
-        let ends = begins + Micros(bytes * 1_000_000 / per_second);
+    pub(super) fn add(&mut self, now: Mono, message: Outgoing, per_second: u64) -> Mono {
+        let Outgoing { bytes, is_copy, can_be_overtaken } = message;
+        let duration = Micros(bytes * 1_000_000 / per_second);
+
+        // The large messages that wait already keep their times. The next one makes up for those that overtake them.
+        let all_end = self.busy_until.max(now);
+        self.busy_until = all_end + duration;
+        let begins = if can_be_overtaken {
+            all_end
+        } else {
+            self.ordered.back().map_or(now, |last| last.ends.max(now))
+        };
+
+        let ends = begins + duration;
         let copies = if is_copy { bytes } else { 0 };
         self.backlog.bytes += bytes;
         self.backlog.copies += copies;
-        self.queue.push_back(Waiting { begins, ends, bytes, copies });
+
+        let queue = if can_be_overtaken { &mut self.large } else { &mut self.ordered };
+        queue.push_back(Waiting { begins, ends, bytes, copies });
         ends
     }
 }
@@ -57,13 +88,16 @@ impl SimWire {
 /// asks its wire whether a connection is unused, but here the network decides that.
 impl Wire for SimWire {
     fn backlog(&mut self, now: Mono) -> Backlog {
-        while let Some(sent) = self.queue.pop_front_if(|first| first.ends <= now) {
-            self.backlog.bytes -= sent.bytes;
-            self.backlog.copies -= sent.copies;
-            self.backlog.sent += sent.bytes;
+        let mut partly_sent = 0;
+        for queue in [&mut self.ordered, &mut self.large] {
+            while let Some(sent) = queue.pop_front_if(|first| first.ends <= now) {
+                self.backlog.bytes -= sent.bytes;
+                self.backlog.copies -= sent.copies;
+                self.backlog.sent += sent.bytes;
+            }
+            partly_sent += queue.front().map_or(0, |first| first.bytes_sent_by(now));
         }
 
-        let partly_sent = self.queue.front().map_or(0, |first| first.bytes_sent_by(now));
         Backlog { sent: self.backlog.sent + partly_sent, ..self.backlog }
     }
 
