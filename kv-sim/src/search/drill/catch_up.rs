@@ -13,7 +13,7 @@ use kv_core::model::id::ShardId;
 use kv_core::model::limit::Scale;
 use kv_core::model::time::Micros;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, LONGEST_WAIT};
 use super::keyspace::{key, put, replicas, stores};
 use super::{Verdict, require};
 use crate::clients::mixed::one_of;
@@ -52,6 +52,11 @@ pub(super) fn under_load(cluster: &mut Cluster) -> Verdict {
 
     cluster.act(Action::Crash { node: absent })?;
     cluster.run_for(cluster.millis(5_000).plus_latencies(30));
+
+    // Split votes may have kept the shard without a leader until now. That is a matter of chance, not of catching up.
+    cluster.wait_until(LONGEST_WAIT, "the shard has a leader", |cluster| {
+        cluster.leader(ShardId(0).group()).is_ok()
+    })?;
 
     // The writes go on during the absence and after the restart, until the replica calls itself ready.
     let start = cluster.world.now();

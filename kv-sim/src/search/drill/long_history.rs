@@ -56,12 +56,8 @@ pub(super) fn restarts(cluster: &mut Cluster) -> Verdict {
 
 /// An owner restarts while no other member runs. Nobody can check its folder, so it does become a new actor each time.
 pub(super) fn restarts_alone(cluster: &mut Cluster) -> Verdict {
-    cluster.change_setting(Setting::ReadQuorum, 1)?;
-    cluster.change_setting(Setting::WriteQuorum, 1)?;
     let mut outage = Outage::begin(cluster)?;
-
-    // With these quorums, only the writer is sure to have seen the last value.
-    outage.deleter = outage.writer;
+    outage.lower_quorums(cluster)?;
 
     let mut others = cluster.running();
     others.retain(|node| *node != outage.writer);
@@ -78,10 +74,11 @@ pub(super) fn restarts_alone(cluster: &mut Cluster) -> Verdict {
 
 /// A new node joins, is removed by force and is wiped, again and again. Each time, it may add an actor.
 pub(super) fn joins(cluster: &mut Cluster) -> Verdict {
-    // Use a single shard of `strong`. With more, the new node would get replicas, which it cannot hand back while a
-    // member is down.
+    // Use a single shard of `strong`, and equal weights. Otherwise, the new node would get replicas, which it cannot
+    // hand back while a member is down.
     let mut setup = cluster.setup.clone();
     setup.shards = 1;
+    setup.weighted = false;
     cluster.start_over_with(setup)?;
     let mut outage = Outage::begin(cluster)?;
 
@@ -106,6 +103,12 @@ pub(super) fn joins(cluster: &mut Cluster) -> Verdict {
             |cluster| cluster.is_removed(spare, outage.writer),
         )?;
         cluster.act(Action::Wipe { node: spare })?;
+
+        // If the new node has replaced a running owner of the key, only one of the three owners is left.
+        let layout = cluster.layout()?;
+        if layout.readers(layout.ring.partition_of(&outage.key)).len() < 3 {
+            outage.lower_quorums(cluster)?;
+        }
         outage.write_and_note_actors(cluster)?;
     }
 
@@ -204,6 +207,14 @@ impl Outage {
         )?;
         cluster.act(Action::Crash { node: absent })?;
         Ok(Self { key, absent, writer, deleter, actors: BTreeSet::new() })
+    }
+
+    /// Lets one owner serve the key alone.
+    fn lower_quorums(&mut self, cluster: &mut Cluster) -> Verdict {
+        // With these quorums, only the writer is sure to have seen the last value.
+        self.deleter = self.writer;
+        cluster.change_setting(Setting::ReadQuorum, 1)?;
+        cluster.change_setting(Setting::WriteQuorum, 1)
     }
 
     fn restart_writer(&self, cluster: &mut Cluster) -> Verdict {

@@ -101,12 +101,26 @@ pub(super) fn slow_links(cluster: &mut Cluster) -> Verdict {
     let second = Micros::from_millis(1_000);
     let slow = LinkConfig { latency_min: second, latency_max: second, loss: Ratio::ZERO };
     let others = one_of(&[&[leader][..], &[leader, third]], &mut cluster.rng).to_vec();
-    for other in others {
+    for &other in &others {
         cluster.configure_link(victim, other, Some(slow))?;
     }
 
     for _ in 0..3 {
         cluster.run_for(Micros::from_millis(5_000));
+
+        // A victim that is far from both others may lead another shard, which no node can serve then. Like any bad
+        // member, it has ten seconds to hand that over.
+        if others.contains(&third) {
+            cluster.wait_until(
+                Micros::from_millis(5_000),
+                "the victim leads no shard",
+                |cluster| {
+                    let mut shards = (0..cluster.setup.shards).map(ShardId);
+                    shards.all(|shard| cluster.leader(shard.group()) != Ok(victim))
+                },
+            )?;
+        }
+
         let ready = Vec::from_iter((0..3).filter(|node| cluster.is_ready(*node)));
         require!(ready.contains(&third), "n{} has good links, but is not ready", third + 1);
 

@@ -46,6 +46,9 @@ pub(super) fn random_states(cluster: &mut Cluster) -> Verdict {
         cluster.world = healthy.clone();
         let observer = break_something(cluster)?;
         let before = working_parts(cluster)?;
+
+        // Those requests have changed the layout, and the diagnosis would report the members that lack it yet.
+        cluster.run_for(cluster.millis(50).plus_latencies(4));
         let diagnosis = cluster.world.diagnosis(observer).ok_or("a member gives no diagnosis")?;
         require_true_diagnosis(cluster, &diagnosis, &before)?;
 

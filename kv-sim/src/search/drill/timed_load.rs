@@ -51,14 +51,24 @@ impl Load {
         let node = nodes[self.keys.len() % nodes.len()];
 
         let new_key = key(cluster.rng.any());
-        // The read is for a key from the middle of those written so far.
-        let old_key = self.keys.get(self.keys.len() / 2).unwrap_or(&new_key);
+        let old_key = self.key_to_read(cluster);
         for (keyspace, sent) in KEYSPACES.into_iter().zip(&mut self.sent) {
             let value = cluster.random_value(VALUE_BYTES);
             sent.writes.push(cluster.send(node, put(keyspace, new_key.clone(), value)));
             sent.reads.push(cluster.send(node, get(keyspace, old_key.clone())));
         }
         self.keys.push(new_key);
+    }
+
+    /// A key from the middle of those written so far, or an earlier one while its write in `eventual` is open.
+    ///
+    /// A read that meets a write halfway must first repair a replica. That takes another round trip even in a healthy
+    /// cluster, and happens too seldom to be among the usual times.
+    fn key_to_read(&self, cluster: &Cluster) -> Bytes {
+        let [eventual, ..] = &self.sent;
+        let older_half = self.keys.iter().zip(&eventual.writes).take(self.keys.len() / 2 + 1);
+        let mut written = older_half.filter(|(_, write)| !cluster.is_unanswered(**write));
+        written.next_back().map_or_else(|| "absent".into(), |(key, _)| key.clone())
     }
 
     /// Waits for all requests, and requires that they succeed. Returns the slowest write and read of each keyspace.
