@@ -64,6 +64,12 @@ class Release:
     def wait_until_ready(self, nodes):
         wait_for(f"{nodes} ready pods", lambda: [ready for _, ready in self.pods().values()] == [True] * nodes, 300)
 
+    def delete_pods(self, *names):
+        """Waits until these pods have ended. `kubectl delete` alone may wait for ever if new ones take their names at once."""
+        deleted = {uid for name, (uid, _) in self.pods().items() if name in names}
+        self.kubectl("delete", "pods", *names, "--wait=false")
+        wait_for("the deleted pods to end", lambda: all(uid not in deleted for uid, _ in self.pods().values()), 300)
+
     def evict(self, pod):
         eviction = json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}})
         path = f"/api/v1/namespaces/{self.kubectl_words[-1]}/pods/{pod}/eviction"
@@ -109,7 +115,7 @@ def break_pods(release, load):
         release.wait_until_ready(3)
     with load.during("kv-0 loses its volume", failures_max=2):
         release.kubectl("delete", "pvc", "data-kv-0", "--wait=false")
-        release.kubectl("delete", "pod", "kv-0")
+        release.delete_pods("kv-0")
         release.wait_until_ready(3)
         load.wait_until_healthy(3)
 
@@ -186,7 +192,7 @@ def back_up_and_restore(release, load):
     release.follow(f"kubectl exec kv-backups -- sh -c 'cat $(ls -d kv-* | tail -1)' > latest.backup\n{send}")
     release.wait_until_ready(3)
     load.check_kept(saved)
-    release.kubectl("delete", "pods", "-l", "app.kubernetes.io/name=kv")
+    release.delete_pods(*release.pods())
     release.wait_until_ready(3)
     load.check_kept(saved)
     say(f"the scheduled backup restores {len(saved)} writes, and they outlast the deletion of all pods")
