@@ -56,8 +56,9 @@ pub(super) fn restarts(cluster: &mut Cluster) -> Verdict {
 
 /// An owner restarts while no other member runs. Nobody can check its folder, so it does become a new actor each time.
 pub(super) fn restarts_alone(cluster: &mut Cluster) -> Verdict {
+    lower_quorums(cluster)?;
     let mut outage = Outage::begin(cluster)?;
-    outage.lower_quorums(cluster)?;
+    outage.deleter = outage.writer;
 
     let mut others = cluster.running();
     others.retain(|node| *node != outage.writer);
@@ -107,7 +108,8 @@ pub(super) fn joins(cluster: &mut Cluster) -> Verdict {
         // If the new node has replaced a running owner of the key, only one of the three owners is left.
         let layout = cluster.layout()?;
         if layout.readers(layout.ring.partition_of(&outage.key)).len() < 3 {
-            outage.lower_quorums(cluster)?;
+            lower_quorums(cluster)?;
+            outage.deleter = outage.writer;
         }
         outage.write_and_note_actors(cluster)?;
     }
@@ -163,6 +165,12 @@ pub(super) fn repeated_after_rollback(cluster: &mut Cluster) -> Verdict {
     Ok(())
 }
 
+/// Lets one owner serve a key alone. Only the writer is then sure to have seen the last value, so it must also delete.
+fn lower_quorums(cluster: &mut Cluster) -> Verdict {
+    cluster.change_setting(Setting::ReadQuorum, 1)?;
+    cluster.change_setting(Setting::WriteQuorum, 1)
+}
+
 /// The time in which an owner of a key is down, with the first value of the key on its disk.
 struct Outage {
     key: Bytes,
@@ -207,14 +215,6 @@ impl Outage {
         )?;
         cluster.act(Action::Crash { node: absent })?;
         Ok(Self { key, absent, writer, deleter, actors: BTreeSet::new() })
-    }
-
-    /// Lets one owner serve the key alone.
-    fn lower_quorums(&mut self, cluster: &mut Cluster) -> Verdict {
-        // With these quorums, only the writer is sure to have seen the last value.
-        self.deleter = self.writer;
-        cluster.change_setting(Setting::ReadQuorum, 1)?;
-        cluster.change_setting(Setting::WriteQuorum, 1)
     }
 
     fn restart_writer(&self, cluster: &mut Cluster) -> Verdict {
