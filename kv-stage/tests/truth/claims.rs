@@ -83,8 +83,10 @@ impl<'a> Moment<'a> {
                         })
                     })
                 };
-                // A server that has crashed since has forgotten the news.
-                self.nodes(|node| knows(node) || !world.is_up(node)).len() as u64 >= informed
+                // A server that has crashed since has forgotten the news. The origin knew it from the start, even if it
+                // has restarted, and counts its heartbeats anew.
+                let may_have_known = |node| knows(node) || !world.is_up(node) || node == origin;
+                self.nodes(may_have_known).len() as u64 >= informed
                     && self.nodes(knows).len() as u64 <= informed
             }
             Claim::ClientFrozen(name, is_frozen) => client(name).frozen == *is_frozen,

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use kv_core::model::id::Revision;
 use kv_core::model::request::Reply;
 use kv_core::model::request::strong::StrongReply;
-use kv_sim::{ClientOperation, OperationRecord, Verb, World};
+use kv_core::model::time::Micros;
+use kv_sim::{Action, ClientOperation, OperationRecord, Verb, World};
 use kv_stage::claim::Tally;
 
 use super::answer;
@@ -26,8 +27,12 @@ pub(super) fn adds_up(
     match tally {
         Tally::Sum { keys, found, expected } => {
             let add = |sums: Vec<i64>, key: &String| {
+                let mut values = everywhere(key);
+                if !(0..world.nodes()).any(|node| world.is_up(node)) {
+                    values.extend(strong_values_after_restart(world, key));
+                }
                 let mut numbers: Vec<i64> =
-                    everywhere(key).iter().filter_map(|text| text.parse().ok()).collect();
+                    values.iter().filter_map(|text| text.parse().ok()).collect();
                 numbers.extend(numbers.is_empty().then_some(if keys.len() > 1 { 100 } else { 0 }));
                 sums.iter().flat_map(|sum| numbers.iter().map(move |number| sum + number)).collect()
             };
@@ -53,6 +58,19 @@ pub(super) fn adds_up(
             taken.iter().any(|own| watch(world, own) == (*seen, *skipped))
         }),
     }
+}
+
+/// What the disks of servers that are all down hold for a key of `strong`. A copy of the world starts them to find out.
+fn strong_values_after_restart(world: &World, key: &str) -> Vec<String> {
+    let mut world = world.clone();
+    world.act(Action::Heal).unwrap();
+    for node in 0..world.nodes() {
+        world.act(Action::Restart { node }).unwrap();
+    }
+    world.run_until(world.now() + Micros::from_millis(20_000), u64::MAX);
+
+    let copies = (0..world.nodes()).filter_map(|node| world.strong_value(node, key.as_bytes()));
+    copies.map(|(_, value)| String::from_utf8_lossy(&value).into()).collect()
 }
 
 /// The values of an eventual key that one server holds, and another has already replaced. If the last write wins, the
