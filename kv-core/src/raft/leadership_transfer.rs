@@ -129,8 +129,8 @@ impl Group {
     /// Makes a follower that works badly the last to stand for election if the leader falls silent. It waits for two
     /// election timeouts, and the random timers of the others are all shorter than that.
     ///
-    /// It also waits if it has just lost the leadership, or if the others have split their votes. That happens only
-    /// once in each term, so it still leads if nobody else can.
+    /// The follower also waits if it has just lost the leadership, or if the others have split their votes. This wait
+    /// occurs only once in each term, so the follower still leads if nobody else can.
     pub(super) fn stand_last(&mut self, now: Mono) {
         let mut after_others = self.core.last_contact + self.core.election_timeouts(2);
 
