@@ -217,7 +217,7 @@ pub fn version_of(message: &Message) -> ClusterVersion {
 }
 
 fn moves_by_partition(layout: &Layout) -> bool {
-    layout.moving.as_ref().is_some_and(|moving| matches!(moving.stage, Stage::ByPartition(_)))
+    layout.moving.as_ref().is_some_and(|moving| matches!(moving.stage, Stage::ByPartition { .. }))
 }
 
 /// Whether a message contains the error for a write number that a session has used before. Version 4 lacks that error.

@@ -1,4 +1,4 @@
-//! What members store when they are in zones, under each cluster version.
+//! What members store when they are in zones, under each cluster version, and how large their layouts are.
 
 use kv_core::cluster::change;
 use kv_core::model::id::{ClusterId, Epoch, Incarnation, NodeId, PartitionId};
@@ -7,6 +7,7 @@ use kv_core::model::release::{ClusterVersion, Release};
 use kv_core::model::ring::Placement;
 use kv_core::model::ring::layout::{Layout, Member};
 use kv_core::model::ring::moves::{MovePhase, PhaseId};
+use kv_core::primitives::codec;
 
 /// The layout after a command, and after the moves that it causes.
 fn after(layout: &Layout, command: &ClusterCommand) -> Layout {
@@ -25,8 +26,10 @@ fn next_step(layout: &Layout) -> Option<ClusterCommand> {
         .map(|(partition, moving)| PhaseId { partition, since: moving.since })
         .collect();
 
-    Some(if let Some(sender) = moving.partitions().find_map(|(_, moving)| moving.senders.first()) {
-        ClusterCommand::PartitionsSent { sender: *sender, phases }
+    let sender = phases.iter().find_map(|phase| layout.senders(phase.partition).next());
+
+    Some(if let Some(sender) = sender {
+        ClusterCommand::PartitionsSent { sender, phases }
     } else if !phases.is_empty() {
         ClusterCommand::BeginPhase { next: MovePhase::Joint, ending: phases }
     } else {
@@ -36,25 +39,38 @@ fn next_step(layout: &Layout) -> Option<ClusterCommand> {
     })
 }
 
-/// A cluster that has grown member by member. Each letter is the zone of one, and their names are 0, 1 and so on.
-fn grown(zones: &str, version: ClusterVersion) -> Layout {
-    let member = |at: usize| Member {
-        name: at.to_string(),
+/// A cluster whose only member is named 0.
+fn founded(zone: &str, partitions: u16) -> Layout {
+    let founder = Member {
+        name: "0".into(),
         incarnation: Incarnation(1),
         address: String::new(),
         since: Epoch(1),
         leaving: false,
-        placement: Placement { weight: 1, zone: zones[at..=at].into() },
+        placement: Placement { weight: 1, zone: zone.into() },
         release: Release::default(),
     };
-    let founded = change::found(ClusterId(1), NodeId::of_name("0"), member(0), 64, 3, 1);
-    (1..zones.len()).fold(Layout { version, ..founded }, |layout, at| {
-        let Member { name, incarnation, address, placement, release, .. } = member(at);
-        after(
-            &layout,
-            &ClusterCommand::AddMember { name, incarnation, address, placement, release },
-        )
-    })
+    change::found(ClusterId(1), NodeId::of_name("0"), founder, partitions, 3, 1)
+}
+
+/// The command that adds a member, whose name is this number.
+fn add_member(number: usize, zone: &str) -> ClusterCommand {
+    ClusterCommand::AddMember {
+        name: number.to_string(),
+        incarnation: Incarnation(1),
+        address: String::new(),
+        placement: Placement { weight: 1, zone: zone.into() },
+        release: Release::default(),
+    }
+}
+
+/// A cluster that has grown member by member. Each letter is the zone of one, and their names are 0, 1 and so on.
+fn grown(zones: &str, version: ClusterVersion) -> Layout {
+    let mut layout = Layout { version, ..founded(&zones[..1], 64) };
+    for number in 1..zones.len() {
+        layout = after(&layout, &add_member(number, &zones[number..=number]));
+    }
+    layout
 }
 
 fn stored(layout: &Layout) -> Vec<usize> {
@@ -86,4 +102,19 @@ fn the_rings_of_the_oldest_cluster_version_never_change() {
         claimants.map(|node| layout.name_of(node)).collect::<String>(),
         "6752712702438067267385120048833440881687676553401451134602653512"
     );
+}
+
+/// All members store and send the layouts of a move, so a large one slows down the founding of a large cluster.
+#[test]
+fn a_layout_stays_small_while_many_members_join_at_once() {
+    let mut layout = founded("a", 128);
+    for number in 1..40 {
+        let changed = change::apply(&layout, &add_member(number, "a")).expect("it is valid");
+        layout = changed.expect("it is a change");
+    }
+    assert_eq!(layout.senders(PartitionId(0)).count(), 40);
+
+    let moving_bytes = codec::encode(&layout).len();
+    let resting_bytes = codec::encode(&Layout { moving: None, ..layout }).len();
+    assert!(moving_bytes < 4 * resting_bytes, "{moving_bytes} bytes, and {resting_bytes} at rest");
 }

@@ -347,7 +347,7 @@ fn move_to_replicas(layout: &mut Layout, replicas: u64, new_epoch: Epoch) {
     layout.ring = ring_for_members(layout, Some(&moving.ring));
     layout.ring_epoch = new_epoch;
     if is_by_partition {
-        moving.stage = Stage::ByPartition(partition_moves::begin(&before, layout, new_epoch));
+        moving.stage = partition_moves::begin(&before, layout, new_epoch);
     }
     layout.moving = Some(moving);
 
@@ -360,7 +360,7 @@ fn move_to_replicas(layout: &mut Layout, replicas: u64, new_epoch: Epoch) {
 /// Whether the members are again those that the ring before the move was made for. The partitions then return to the
 /// owners that still have them.
 fn is_given_up(layout: &Layout, moving: &Move) -> bool {
-    moving.ring.with_members(&placements(layout)) == moving.ring
+    moving.ring.suits(&placements(layout))
 }
 
 /// The weight and the zone of each member that stays.
@@ -394,7 +394,7 @@ fn finish_stage(layout: &mut Layout, new_epoch: Epoch) {
             moving.since = new_epoch;
             moving.done.clear();
         }
-        Stage::Switch | Stage::ByPartition(_) => {
+        Stage::Switch | Stage::ByPartition { .. } => {
             layout.moving = None;
             if !ring_fits_members(layout) {
                 move_partitions(layout, new_epoch);

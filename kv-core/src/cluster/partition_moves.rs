@@ -13,15 +13,12 @@ use alloc::vec::Vec;
 
 use crate::model::id::{Epoch, NodeId, PartitionId};
 use crate::model::message::cluster::ClusterCommand;
+use crate::model::ring::StraySenders;
 use crate::model::ring::layout::Layout;
 use crate::model::ring::moves::{MovePhase, PartitionMove, PhaseId, Stage, needed_senders};
 
 /// The moves that lead from the owners in `before` to those in `layout`. Both have the same, changed members.
-pub(super) fn begin(
-    before: &Layout,
-    layout: &Layout,
-    new_epoch: Epoch,
-) -> BTreeMap<PartitionId, PartitionMove> {
+pub(super) fn begin(before: &Layout, layout: &Layout, new_epoch: Epoch) -> Stage {
     // After a recovery, the layout may be older than the data, so any member may hold any key.
     let may_have_strays = |node: &NodeId| {
         let member = &layout.members[node];
@@ -29,39 +26,45 @@ pub(super) fn begin(
     };
     let with_strays: Vec<NodeId> = layout.members.keys().copied().filter(may_have_strays).collect();
 
-    let mut moves = BTreeMap::new();
+    let mut partitions = BTreeMap::new();
+    let mut strays = StraySenders::default();
     for partition in (0..layout.ring.partitions()).map(PartitionId) {
         let from = before.former_owners(partition);
         let from = from.unwrap_or_else(|| before.present_owners(partition));
         let old = layout.intact(from.clone());
         let new = layout.owners(partition);
-        let mut senders = needed_senders(&old, &new);
-        if !senders.is_empty() {
+        let mut owner_senders = needed_senders(&old, &new);
+        if !owner_senders.is_empty() {
             // The other old owners follow, and pass on what the first ones have missed.
-            let others = Vec::from_iter(old.iter().filter(|node| !senders.contains(node)));
-            senders.extend(others);
+            let others = Vec::from_iter(old.iter().filter(|node| !owner_senders.contains(node)));
+            owner_senders.extend(others);
         }
 
         // Without old owners, writes go to the new ones, which a further change may replace. So any member may have
         // some.
-        let unfinished = before.partition_move(partition).map_or(&[][..], |moving| &moving.senders);
-        let has_strays = |node: &NodeId| {
-            old.is_empty() || with_strays.contains(node) || unfinished.contains(node)
+        let has_strays = |node: NodeId| {
+            old.is_empty() || with_strays.contains(&node) || before.awaits_sender(node, partition)
         };
-        let others = layout.members.keys().copied().filter(|node| !old.contains(node));
-        senders.extend(others.filter(has_strays));
+        let mut has_senders = !owner_senders.is_empty();
+        for &node in layout.members.keys() {
+            if !old.contains(&node) && has_strays(node) {
+                strays.insert(node, partition);
+                has_senders = true;
+            }
+        }
 
-        if !senders.is_empty() {
+        if has_senders {
             let phase = MovePhase::Learning;
-            moves.insert(partition, PartitionMove { from, phase, since: new_epoch, senders });
+            partitions
+                .insert(partition, PartitionMove { from, phase, since: new_epoch, owner_senders });
         }
     }
-    moves
+    Stage::ByPartition { partitions, strays }
 }
 
 /// Whether a report of a sender is news, and is about the present phase.
 pub(super) fn is_awaited(layout: &Layout, sender: NodeId, phase: PhaseId) -> bool {
-    current(layout, phase).is_some_and(|moving| moving.senders.contains(&sender))
+    current(layout, phase).is_some() && layout.awaits_sender(sender, phase.partition)
 }
 
 /// Notes the partitions that a member has sent. Returns whether any of them has come to rest.
@@ -71,26 +74,40 @@ pub(super) fn note_sent(layout: &mut Layout, sender: NodeId, phases: &[PhaseId])
         if !is_awaited(layout, sender, phase) {
             continue;
         }
-        // A partition that keeps its owners has only waited for stray keys, and needs no second phase.
-        let keeps_owners = layout.old_owners(phase.partition).is_none();
-        let Some(partitions) = partitions_mut(layout) else { break };
-        let Some(moving) = partitions.get_mut(&phase.partition) else { continue };
 
-        moving.senders.retain(|node| *node != sender);
-        if moving.senders.is_empty() && (moving.phase == MovePhase::Joint || keeps_owners) {
-            partitions.remove(&phase.partition);
+        let partition = phase.partition;
+        if let Some(Stage::ByPartition { partitions, strays }) = stage_mut(layout)
+            && let Some(moving) = partitions.get_mut(&partition)
+        {
+            moving.owner_senders.retain(|node| *node != sender);
+            strays.remove(sender, partition);
+        }
+
+        if has_arrived(layout, partition)
+            && let Some(Stage::ByPartition { partitions, .. }) = stage_mut(layout)
+        {
+            partitions.remove(&partition);
             has_any_arrived = true;
         }
     }
     has_any_arrived
 }
 
+/// Whether all senders of a moving partition have reported in its last phase.
+fn has_arrived(layout: &Layout, partition: PartitionId) -> bool {
+    let Some(moving) = layout.partition_move(partition) else { return false };
+    let have_all_sent = layout.senders(partition).next().is_none();
+
+    // A partition that keeps its owners has only waited for stray keys, and needs no second phase.
+    have_all_sent && (moving.phase == MovePhase::Joint || layout.old_owners(partition).is_none())
+}
+
 /// Whether a phase may end, and `next` begin.
 pub(super) fn may_begin(layout: &Layout, next: MovePhase, ending: PhaseId) -> bool {
     current(layout, ending).is_some_and(|moving| match next {
         MovePhase::Joint => {
-            let is_needed = |sender: &NodeId| !layout.can_move_without(*sender, ending.partition);
-            moving.phase == MovePhase::Learning && !moving.senders.iter().any(is_needed)
+            let is_needed = |sender| !layout.can_move_without(sender, ending.partition);
+            moving.phase == MovePhase::Learning && !layout.senders(ending.partition).any(is_needed)
         }
         MovePhase::Learning => moving.phase == MovePhase::Joint,
     })
@@ -108,12 +125,11 @@ pub(super) fn begin_phase(
             continue;
         }
         let senders = senders_of_next_phase(layout, phase.partition);
-        let partitions = partitions_mut(layout);
-        if let Some(moving) = partitions.and_then(|partitions| partitions.get_mut(&phase.partition))
-        {
+        let Some(Stage::ByPartition { partitions, .. }) = stage_mut(layout) else { break };
+        if let Some(moving) = partitions.get_mut(&phase.partition) {
             moving.phase = next;
             moving.since = new_epoch;
-            moving.senders = senders;
+            moving.owner_senders = senders;
         }
     }
 }
@@ -135,13 +151,14 @@ pub(super) fn next_phases(
 
     let mut ready = Vec::new();
     let mut stuck = Vec::new();
-    for (partition, PartitionMove { phase, since, senders, .. }) in moving.partitions() {
+    for (partition, PartitionMove { phase, since, owner_senders, .. }) in moving.partitions() {
         let id = PhaseId { partition, since: *since };
         match phase {
-            MovePhase::Joint if !can_all_send(senders, partition) => stuck.push(id),
+            // All stray keys were sent in the first phase.
+            MovePhase::Joint if !can_all_send(owner_senders, partition) => stuck.push(id),
             MovePhase::Learning if may_begin(layout, MovePhase::Joint, id) => {
                 // The remaining senders are not needed, so the partition waits for them only while they are up.
-                let is_being_sent = senders.iter().any(|sender| is_up(*sender));
+                let is_being_sent = owner_senders.iter().any(|sender| is_up(*sender));
                 let waits = layout.owners(partition).iter().any(|owner| copying.contains(owner));
                 let next_senders = senders_of_next_phase(layout, partition);
                 if !is_being_sent && !waits && can_all_send(&next_senders, partition) {
@@ -168,8 +185,8 @@ fn copying_newcomers(
     let Some(moving) = &layout.moving else { return BTreeSet::new() };
 
     let mut copying = BTreeSet::new();
-    for (partition, PartitionMove { phase, senders, .. }) in moving.partitions() {
-        let is_being_sent = senders.iter().any(|sender| can_send(*sender, partition));
+    for (partition, PartitionMove { phase, .. }) in moving.partitions() {
+        let is_being_sent = layout.senders(partition).any(|sender| can_send(sender, partition));
         if *phase == MovePhase::Learning && is_being_sent {
             copying.extend(layout.owners(partition));
         }
@@ -194,9 +211,6 @@ fn current(layout: &Layout, phase: PhaseId) -> Option<&PartitionMove> {
     layout.partition_move(phase.partition).filter(|moving| moving.since == phase.since)
 }
 
-fn partitions_mut(layout: &mut Layout) -> Option<&mut BTreeMap<PartitionId, PartitionMove>> {
-    match &mut layout.moving.as_mut()?.stage {
-        Stage::ByPartition(partitions) => Some(partitions),
-        Stage::Copy | Stage::Switch => None,
-    }
+fn stage_mut(layout: &mut Layout) -> Option<&mut Stage> {
+    Some(&mut layout.moving.as_mut()?.stage)
 }

@@ -344,6 +344,6 @@ fn may_lack_needed_writes(env: &Env<'_>, me: NodeId, partition: PartitionId) -> 
 fn follows_other_sender(env: &Env<'_>, me: NodeId, partition: PartitionId) -> bool {
     let Some(moving) = env.layout.partition_move(partition) else { return false };
     let old_owners = env.layout.old_owners(partition).unwrap_or_default();
-    let mut earlier = moving.senders.iter().take_while(|sender| **sender != me);
+    let mut earlier = moving.owner_senders.iter().take_while(|sender| **sender != me);
     earlier.any(|sender| old_owners.contains(sender) && env.peers.can_reach(*sender))
 }

@@ -24,6 +24,7 @@ pub mod quorums;
 mod released_order;
 pub mod sharding;
 pub(crate) mod shares;
+mod stray_senders;
 
 use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
@@ -35,6 +36,7 @@ use serde::{Deserialize, Serialize};
 use crate::model::id::{NodeId, PartitionId};
 use crate::primitives::hash;
 pub use placement::{Placement, WEIGHT_MAX, spread};
+pub use stray_senders::StraySenders;
 
 /// The range for the number of partitions of a cluster, which must be a power of two.
 pub const PARTITIONS: RangeInclusive<u16> = 8..=4096;
@@ -63,6 +65,17 @@ impl Ring {
     #[must_use]
     pub fn with_members(&self, members: &BTreeMap<NodeId, Placement>) -> Self {
         Self::with_claimants(claims::divide(&self.claimants, members), members)
+    }
+
+    /// Whether [`Self::with_members`] would change nothing for these members.
+    pub(crate) fn suits(&self, members: &BTreeMap<NodeId, Placement>) -> bool {
+        // Dividing the partitions takes long after many joins, and a member without a claim already gives the answer.
+        let has_room_for_all = members.len() <= self.claimants.len();
+        if has_room_for_all && !members.keys().all(|node| self.has_claim(*node)) {
+            return false;
+        }
+
+        self.with_members(members) == *self
     }
 
     /// Looks for a ring in which each member claims as many partitions as in this one, but stores closer to its fair

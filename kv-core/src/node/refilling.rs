@@ -29,18 +29,18 @@ pub(super) fn is_refilling(node: &Node) -> bool {
 pub(super) fn waits_only_for_absent_members(node: &Node) -> bool {
     let me = node.cluster.hello().replica();
     let Some(layout) = node.cluster.layout_as_member() else { return false };
-    let is_down = |member: &NodeId| *member != me.node && !node.peers.gossip().is_trusted(*member);
+    let is_down = |member: NodeId| member != me.node && !node.peers.gossip().is_trusted(member);
     // Before cluster version 5, no partition counts until the whole move has ended.
-    let Some(Move { stage: Stage::ByPartition(partitions), .. }) = &layout.moving else {
+    let Some(Move { stage: Stage::ByPartition { partitions, .. }, .. }) = &layout.moving else {
         return false;
     };
 
-    let mut lacking = partitions.iter().filter(|(partition, _)| {
-        layout.owners(**partition).contains(&me.node)
-            && !layout.readers(**partition).contains(&me.node)
+    let mut lacking = partitions.keys().copied().filter(|partition| {
+        layout.owners(*partition).contains(&me.node)
+            && !layout.readers(*partition).contains(&me.node)
     });
-    layout.members.keys().any(is_down)
-        && lacking.all(|(_, moving)| moving.senders.iter().any(is_down))
+    layout.members.keys().copied().any(is_down)
+        && lacking.all(|partition| layout.senders(partition).any(is_down))
         && !node.groups.iter().any(|group| has_former_incarnation_as_voter(group, me))
         && !lacks_copy(me, layout, &node.groups)
 }

@@ -158,7 +158,7 @@ fn move_status(moving: &Move, members: u64, partitions: impl Into<u64>) -> MoveS
     match &moving.stage {
         Stage::Copy => status("copy", reported, members),
         Stage::Switch => status("switch", reported, members),
-        Stage::ByPartition(on_their_way) => {
+        Stage::ByPartition { partitions: on_their_way, .. } => {
             let partitions = partitions.into();
             let is_learning =
                 on_their_way.values().any(|moving| moving.phase == MovePhase::Learning);

@@ -177,10 +177,10 @@ fn progress_reports_of_a_former_cluster_are_ignored() {
     net.hold(is_hand_off);
     net.request(0, add_peer(1));
     net.run(3_000);
-    let moving =
-        net.layout(0).and_then(|layout| layout.moving).expect("the partitions are still moving");
+    let layout = net.layout(0).expect("the node is a member");
+    let moving = layout.moving.as_ref().expect("the partitions are still moving");
     assert_eq!(moving.since.0, 3);
-    assert!(moving.partitions().any(|(_, moving)| !moving.senders.is_empty()));
+    assert!(moving.partitions().any(|(partition, _)| layout.senders(partition).count() > 0));
     net.release();
     net.run(5_000);
     check(&mut net, 0);

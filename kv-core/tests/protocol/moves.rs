@@ -226,7 +226,8 @@ fn a_write_that_the_learner_has_missed_reaches_it_before_it_counts() {
     };
     net.hold(is_of_other_partition);
     let newcomer = net.join(2_000);
-    assert!(layout(&net).partition_move(partition).is_some_and(|moving| moving.senders.is_empty()));
+    assert!(layout(&net).partition_move(partition).is_some());
+    assert_eq!(layout(&net).senders(partition).count(), 0);
 
     net.hold(move |envelope| {
         is_hand_off(envelope)

@@ -565,7 +565,7 @@ impl Layout {
                 "reports about an earlier ring do not count for a move"
             );
             invariant!(
-                !matches!(moving.stage, Stage::ByPartition(_))
+                !matches!(moving.stage, Stage::ByPartition { .. })
                     || ClusterVersion::PARTITION_MOVES <= self.version,
                 "partitions move by themselves only if all members know how"
             );

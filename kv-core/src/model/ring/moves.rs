@@ -40,9 +40,9 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::Ring;
 use super::layout::Layout;
 use super::quorums::CountedOwners;
+use super::{Ring, StraySenders};
 use crate::model::id::{Epoch, NodeId, PartitionId};
 use crate::primitives::text::count;
 
@@ -70,8 +70,13 @@ pub enum Stage {
     Copy,
     /// Before cluster version 5: the new owners have every object, and all members learn of that.
     Switch,
-    /// These partitions have yet to arrive. All others are at rest.
-    ByPartition(BTreeMap<PartitionId, PartitionMove>),
+    /// Each partition moves by itself.
+    ByPartition {
+        /// The partitions that have yet to arrive. All others are at rest.
+        partitions: BTreeMap<PartitionId, PartitionMove>,
+        /// The senders of these partitions that are not their old owners.
+        strays: StraySenders,
+    },
 }
 
 /// The move of one partition.
@@ -83,8 +88,9 @@ pub struct PartitionMove {
     pub phase: MovePhase,
     /// The epoch in which the phase began. Reports and transfers name it.
     pub since: Epoch,
-    /// The members that have yet to send the partition in this phase.
-    pub senders: Vec<NodeId>,
+    /// The old owners that have yet to send the partition in this phase, in the order of their turns.
+    /// [`Layout::senders`] also has the members with stray keys.
+    pub owner_senders: Vec<NodeId>,
 }
 
 /// The owners that a partition had when it was last at rest.
@@ -125,7 +131,14 @@ impl Move {
 
     fn by_partition(&self) -> Option<&BTreeMap<PartitionId, PartitionMove>> {
         match &self.stage {
-            Stage::ByPartition(partitions) => Some(partitions),
+            Stage::ByPartition { partitions, .. } => Some(partitions),
+            Stage::Copy | Stage::Switch => None,
+        }
+    }
+
+    fn stray_senders(&self) -> Option<&StraySenders> {
+        match &self.stage {
+            Stage::ByPartition { strays, .. } => Some(strays),
             Stage::Copy | Stage::Switch => None,
         }
     }
@@ -288,7 +301,7 @@ impl Layout {
         match &moving.stage {
             Stage::Copy => Some(moving.since),
             Stage::Switch => None,
-            Stage::ByPartition(partitions) => Some(partitions.get(&partition)?.since),
+            Stage::ByPartition { partitions, .. } => Some(partitions.get(&partition)?.since),
         }
     }
 
@@ -302,6 +315,16 @@ impl Layout {
         self.partition_move(partition).is_some_and(|moving| moving.phase == MovePhase::Learning)
     }
 
+    /// The members that have yet to send a partition that moves by itself: first old owners, then those with stray keys.
+    pub fn senders(&self, partition: PartitionId) -> impl Iterator<Item = NodeId> {
+        let partition_move = self.partition_move(partition);
+        let owners = partition_move.into_iter().flat_map(|moving| &moving.owner_senders);
+
+        let strays = self.moving.as_ref().and_then(Move::stray_senders);
+        let with_strays = strays.into_iter().flat_map(move |strays| strays.of(partition));
+        owners.copied().chain(with_strays)
+    }
+
     /// Whether the move waits for a member to send a partition.
     #[must_use]
     pub fn awaits_sender(&self, sender: NodeId, partition: PartitionId) -> bool {
@@ -309,8 +332,9 @@ impl Layout {
         match &moving.stage {
             Stage::Copy => !moving.done.contains(&sender),
             Stage::Switch => false,
-            Stage::ByPartition(partitions) => {
-                partitions.get(&partition).is_some_and(|moving| moving.senders.contains(&sender))
+            Stage::ByPartition { partitions, strays } => {
+                let Some(moving) = partitions.get(&partition) else { return false };
+                moving.owner_senders.contains(&sender) || strays.contains(sender, partition)
             }
         }
     }
@@ -327,9 +351,9 @@ impl Layout {
     /// Whether a partition has new owners that have yet to get their first copy of it.
     #[must_use]
     pub fn awaits_copy(&self, partition: PartitionId) -> bool {
-        let Some(moving) = self.partition_move(partition) else { return false };
-        let is_needed = |sender: &NodeId| !self.can_move_without(*sender, partition);
-        self.old_owners_while_learning(partition).is_some() && moving.senders.iter().any(is_needed)
+        let is_needed = |sender| !self.can_move_without(sender, partition);
+        self.old_owners_while_learning(partition).is_some()
+            && self.senders(partition).any(is_needed)
     }
 
     /// The members that must get a sender's copy of a moving partition.
@@ -397,7 +421,7 @@ impl Layout {
         Some(match moving.stage {
             Stage::Copy => format!("{done} of {all} have copied their keys to new owners"),
             Stage::Switch => format!("{done} of {all} are using the new owners"),
-            Stage::ByPartition(_) => self.progress_of_partitions(moving),
+            Stage::ByPartition { .. } => self.progress_of_partitions(moving),
         })
     }
 
@@ -412,8 +436,8 @@ impl Layout {
             return format!("{} copied, and about to change owners", count(copied, "partition"));
         }
 
-        let mut awaited: BTreeSet<&NodeId> =
-            moving.partitions().flat_map(|(_, moving)| &moving.senders).collect();
+        let mut awaited: BTreeSet<NodeId> =
+            partitions().flat_map(|partition| self.senders(partition)).collect();
         if self.awaits_all_members() {
             awaited.extend(self.members.keys().filter(|node| !moving.done.contains(node)));
         }
