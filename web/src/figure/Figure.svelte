@@ -66,7 +66,11 @@
       {run.failure}
     </p>
   {:else if !scene}
-    <label class="loading">Starting the servers… <progress value={figure.progress}></progress></label>
+    <label class="loading">
+      Starting the servers…
+      <!-- Only the replay of a link knows its progress. A bar without a value keeps moving while a large cluster starts. -->
+      {#if figure.progress > 0}<progress value={figure.progress}></progress>{:else}<progress></progress>{/if}
+    </label>
   {/if}
 {/snippet}
 
