@@ -35,8 +35,10 @@ pub(super) struct RoundTrips {
     breaks: Seconds,
     /// The seconds in which a probe was lost, or took much longer than the one before.
     spikes: Seconds,
-    /// The last round trips, the latest first; 0 if unknown.
+    /// The round trips of the last probes, the latest first; 0 if unknown.
     latest: [Millis; 3],
+    /// Whether a probe was sent since the last echo arrived.
+    awaits_echo: bool,
     /// The shortest round trip since this node started.
     shortest: Option<Millis>,
     /// The number of the last probe that was sent. It wraps around.
@@ -63,6 +65,8 @@ impl RoundTrips {
     /// Creates the probe to send with the next heartbeats.
     pub(super) fn next_probe(&mut self, now: Mono) -> Probe {
         self.last_sent_number = self.last_sent_number.wrapping_add(1);
+        self.awaits_echo = true;
+
         let received = self.received.filter(|received| now - received.at <= ECHO_DELAY_MAX);
         Probe {
             number: self.last_sent_number,
@@ -123,7 +127,13 @@ impl RoundTrips {
             self.spikes.note();
         }
 
-        self.latest = [took, self.latest[0], self.latest[1]];
+        // A member that sends more probes than it gets echoes the same one again and again. Only the last of these
+        // echoes is kept. Otherwise, a single late probe would look like a slow link.
+        if core::mem::take(&mut self.awaits_echo) {
+            self.latest.rotate_right(1);
+        }
+        self.latest[0] = took;
+
         self.delays.note(took);
         self.shortest = Some(self.shortest.map_or(took, |shortest| shortest.min(took)));
     }
@@ -160,7 +170,7 @@ impl RoundTrips {
         self.breaks.count() > 1
     }
 
-    /// The shortest of the last three round trips; 0 if there were fewer.
+    /// The shortest round trip of the last three probes; 0 if there were fewer.
     pub(super) fn current(&self) -> Millis {
         self.latest.into_iter().min().unwrap_or_default()
     }
@@ -215,5 +225,28 @@ mod tests {
     fn the_jitter_of_a_long_link_is_no_retransmission() {
         // On the short link, a jump of 58 ms is a spike. On the long one, a jump must exceed its round trip of 300 ms.
         assert_eq!([[2, 60], [300, 360], [300, 700]].map(is_erratic), [true, false, true]);
+    }
+
+    #[test]
+    fn one_late_probe_does_not_make_a_link_slow_however_often_it_is_echoed() {
+        let mut near = RoundTrips::default();
+        let mut far = RoundTrips::default();
+        let mut now = Mono(0);
+
+        // `near` sends one probe, and `far` sends four. The way back always takes 5 ms.
+        let mut current_after_probe = |way_out_ms| {
+            let probe = near.next_probe(now);
+            now = now + Micros::from_millis(way_out_ms);
+            far.on_probe(now, probe);
+
+            for _ in 0..4 {
+                now = now + Micros::from_millis(1_000);
+                near.on_probe(now + Micros::from_millis(5), far.next_probe(now));
+            }
+            near.current()
+        };
+
+        assert_eq!([5, 5, 5].map(&mut current_after_probe), [0, 0, 10]);
+        assert_eq!([1_495, 1_495, 1_495].map(&mut current_after_probe), [10, 10, 1_500]);
     }
 }
