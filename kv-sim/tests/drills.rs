@@ -161,7 +161,7 @@ fn runs_that_once_failed_keep_their_promises() {
         ("cut of dormant links", 186, "the links to all owners of a key are cut"),
         ("stopped folder", 157, "the damage hits the settings"),
         ("burst", 42, "each write takes three long round trips"),
-        ("all alike", 28, "one idle member has the first three slow syncs"),
+        ("all alike", 18, "one idle member has the first three slow syncs"),
         ("member with lossy links", 12, "the successor of a leader that resigns is not elected"),
         ("member with lossy links", 82, "one of the links loses hardly any heartbeats"),
         ("watch with a bad disk", 96, "a round takes too long for a sign of life"),

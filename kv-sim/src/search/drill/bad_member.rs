@@ -278,11 +278,11 @@ pub(super) fn all_alike(cluster: &mut Cluster) -> Verdict {
     for step in 0..400 {
         for node in cluster.running() {
             // The noise is up to 200 ms, halved up to seven times. So it is mostly small, and now and then large.
-            // If chance alone chose the large delays, one member could really be worse than the others for seconds.
-            // So the members take turns.
-            let halvings = (step + 3 * u64::from(node)) % 8;
-            let disk_noise = Micros(cluster.rng.below(200_000) >> halvings);
-            let link_noise = Micros(cluster.rng.below(200_000) >> halvings);
+            let peak = cluster.rng.below(200_000);
+            let disk_noise = Micros(peak >> cluster.rng.below(8));
+            // Links are probed only every few steps. If chance alone spared one link for seconds, the third member
+            // would really be worse than the others. So each member has its large delays equally often.
+            let link_noise = Micros(peak >> ((step + 3 * u64::from(node)) % 8));
             let (disk_delay, link_delay) = match slowdown {
                 Slowdown::Disks => (Micros::from_millis(300), Micros(0)),
                 Slowdown::Links => (Micros(0), Micros::from_millis(150)),
