@@ -162,6 +162,7 @@ fn runs_that_once_failed_keep_their_promises() {
         ("stopped folder", 157, "the damage hits the settings"),
         ("burst", 42, "each write takes three long round trips"),
         ("all alike", 18, "one idle member has the first three slow syncs"),
+        ("all alike", 46, "the others' ceilings rise only after one member's grace period"),
         ("member with lossy links", 12, "the successor of a leader that resigns is not elected"),
         ("member with lossy links", 82, "one of the links loses hardly any heartbeats"),
         ("watch with a bad disk", 96, "a round takes too long for a sign of life"),

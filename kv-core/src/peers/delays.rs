@@ -16,6 +16,9 @@ const REMEMBERED_SECONDS: usize = u32::BITS as usize;
 /// How many of the remembered seconds count as "lately".
 const RECENT_SECONDS: usize = 10;
 
+/// How many seconds count as the "latest": the current one, and two whole ones.
+const LATEST_SECONDS: usize = 3;
+
 /// In how many of the recent seconds a delay must occur to count as repeated.
 pub(super) const REPEATS: usize = 3;
 
@@ -50,6 +53,11 @@ impl Delays {
     /// The delay that was reached again and again lately: the third worst of the recent seconds.
     pub(super) fn repeated(&self) -> Millis {
         nth_worst::<REPEATS>(&self.0[..RECENT_SECONDS])
+    }
+
+    /// The worst delay of the latest seconds, even if it has occurred only once.
+    pub(super) fn latest_worst(&self) -> Millis {
+        nth_worst::<1>(&self.0[..LATEST_SECONDS])
     }
 
     /// How many seconds have been lossy lately.

@@ -11,7 +11,8 @@
 //! The comparison is cautious. A member takes the delay that it has suffered again and again in the last seconds, and
 //! compares it with the others' *ceilings*: nearly the worst delays that they have seen over a longer time. So noise
 //! that hits all members impairs nobody. An idle member syncs too seldom to see such noise. So while the disk of
-//! another member seems much slower, it takes *samples*: it syncs more often, only to measure its own disk.
+//! another member seems much slower, it takes *samples*: it syncs more often, only to measure its own disk. It then
+//! reports each slow sync at once, because its ceiling may rise too late to prevent the other member's verdict.
 //!
 //! Links are measured with *probes*: numbered time stamps that travel with the heartbeats, and that the other side
 //! sends back as an *echo*. A gap in the numbers shows a lost probe, and makes the second *lossy*.
@@ -168,7 +169,17 @@ impl Performance {
         let other_links = others().nth(others().count() / 2).map_or(0, |ceiling| ceiling.delay);
 
         let probe = self.peers.get_or_insert(to, Peer::default()).link.next_probe(now);
-        Timing { probe, disk: self.own_delays.ceiling(), other_links }
+        Timing { probe, disk: self.reported_disk_delay(now), other_links }
+    }
+
+    /// The delay of this node's syncs that the other members compare their own with.
+    ///
+    /// A ceiling rises only after two bad seconds, which is longer than the [`GRACE_PERIOD`] of a member that has met
+    /// the same noise first. So the latest delays count too while this member takes samples. They count only briefly,
+    /// so that a single slow sync here does not hide a disk that really is slow.
+    fn reported_disk_delay(&self, now: Mono) -> Millis {
+        let ceiling = self.own_delays.ceiling();
+        if self.needs_samples(now) { ceiling.max(self.own_delays.latest_worst()) } else { ceiling }
     }
 
     /// Takes in the report that has come with a member's heartbeats.
@@ -414,6 +425,32 @@ mod tests {
         });
         // Sampling begins once the slow disk has been reported, and lasts for `SAMPLING_PERIOD`.
         assert_eq!(Vec::from_iter(sampled), Vec::from_iter(2..17));
+    }
+
+    #[test]
+    fn a_member_that_takes_samples_reports_even_one_slow_sync_for_a_moment() {
+        // What a member reports in the seconds 3 to 7. Its syncs take 1 ms, except for one in second 4.
+        let reported_delays = |other_sync_ms: u64| {
+            let mut member = Performance::default();
+            let mut other = Performance::default();
+            let mut reported = Vec::new();
+            for second in 0..8 {
+                let now = Mono(second * 1_000_000);
+                other.review(now, |_| false);
+                other.note_own_delay(Micros::from_millis(other_sync_ms));
+                member.on_timing(now, NodeId(2), other.timing(now, NodeId(1)));
+
+                let sync_ms = if second == 4 { 80 } else { 1 };
+                member.review(now, |_| false);
+                member.note_own_delay(Micros::from_millis(sync_ms));
+                reported.push(member.timing(now, NodeId(2)).disk);
+            }
+            reported.split_off(3)
+        };
+
+        assert_eq!(reported_delays(90), [1, 80, 80, 80, 1]);
+        // Beside a disk that is as fast, the member takes no samples.
+        assert_eq!(reported_delays(1), [1, 1, 1, 1, 1]);
     }
 
     #[test]
