@@ -106,6 +106,7 @@ pub const DRILLS: &[Drill] = &[
     drill("one bad member", "member with a stuttering disk", |cluster| {
         Flaw::StutteringDisk.drill(cluster)
     }),
+    drill("one bad member", "slow sync beside a slow disk", bad_member::slow_disk_and_a_slow_sync),
     drill("one bad member", "member with slow links", |cluster| Flaw::SlowLinks.drill(cluster)),
     drill("one bad member", "member with narrow links", |cluster| Flaw::NarrowLinks.drill(cluster)),
     drill("one bad member", "member with lossy links", |cluster| Flaw::LossyLinks.drill(cluster)),

@@ -34,6 +34,9 @@ const HEALTHY_STEPS: u64 = 40;
 /// For how many steps requests are timed after the others have had time to take over.
 const CHECKED_STEPS: u64 = 120;
 
+/// A healthy member has its single slow sync within this many steps after the flaw begins.
+const SLOW_SYNC_STEPS: u64 = 60;
+
 /// The ways in which a member can be bad.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Flaw {
@@ -57,6 +60,11 @@ impl Flaw {
     /// Gives this flaw to a leader. After a `GracePeriod`, no request at another member may take more than twice as
     /// long as before.
     pub(super) fn drill(self, cluster: &mut Cluster) -> Verdict {
+        self.run(cluster, None)
+    }
+
+    /// `slow_sync_step` is the step of the grace period in which the disk of a healthy member is slow too, if any.
+    fn run(self, cluster: &mut Cluster, slow_sync_step: Option<u64>) -> Verdict {
         // The promise is made for a cluster of three. Only the slow disk is also tried with the seed's number of nodes.
         if self != Self::SlowDisk {
             cluster.start_over_with(cluster.setup.with_three_nodes())?;
@@ -71,7 +79,7 @@ impl Flaw {
         let is_busy = needs_load || cluster.rng.below(3) > 0;
 
         let usual_times = measure_usual_times(cluster, victim)?;
-        let grace_steps = self.run_grace_period(cluster, victim, is_busy)?;
+        let grace_steps = self.run_grace_period(cluster, victim, is_busy, slow_sync_step)?;
         let leaders_after_grace = leaders(cluster)?;
 
         // The flaw goes on, and these requests are timed.
@@ -110,7 +118,14 @@ impl Flaw {
 
     /// Begins the flaw, and gives the others time to take over. Requests may be slow or fail meanwhile. Returns the
     /// number of steps that have passed.
-    fn run_grace_period(self, cluster: &mut Cluster, victim: u16, is_busy: bool) -> Verdict<u64> {
+    fn run_grace_period(
+        self,
+        cluster: &mut Cluster,
+        victim: u16,
+        is_busy: bool,
+        slow_sync_step: Option<u64>,
+    ) -> Verdict<u64> {
+        let healthy_member = (victim + 1) % 3;
         let mut load = Load::avoiding(victim);
         let mut grace = GracePeriod::new(victim);
         let mut step = 0;
@@ -120,6 +135,9 @@ impl Flaw {
                 return Ok(step);
             }
             self.set_active(cluster, victim, self.is_active_at(cluster, step * STEP_MS))?;
+            if let Some(slow_step) = slow_sync_step {
+                Self::SlowDisk.set_active(cluster, healthy_member, step == slow_step)?;
+            }
             if is_busy {
                 load.send(cluster);
             }
@@ -178,6 +196,13 @@ impl Flaw {
     fn end(self, cluster: &mut Cluster, node: u16) -> Verdict {
         self.set_active(cluster, node, false)
     }
+}
+
+/// One disk is slow, and that of a healthy member is as slow for a single step. That may postpone the verdict on the
+/// victim, but not beyond the promised time.
+pub(super) fn slow_disk_and_a_slow_sync(cluster: &mut Cluster) -> Verdict {
+    let slow_sync_step = cluster.rng.below(SLOW_SYNC_STEPS);
+    Flaw::SlowDisk.run(cluster, Some(slow_sync_step))
 }
 
 /// The slowest requests at the other members, while the victim is still healthy.
