@@ -5,8 +5,9 @@
 //! file runs them.
 //!
 //! Areas that wait for real timers can fail on a busy processor, so they run one after the other. The other areas only
-//! compute, and run meanwhile on a second thread. In the full and soak tiers they compute for long, so they get a low
-//! priority. If several areas run, each has a log in `target/test-logs`, which is printed if the area fails.
+//! compute. They run meanwhile on a second thread, and on the first one too once it is free. In the full and soak tiers
+//! they compute for long, so they get a low priority. If several areas run, each has a log in `target/test-logs`, which
+//! is printed if the area fails.
 
 mod area;
 mod native;
@@ -14,8 +15,10 @@ mod summary;
 mod web;
 
 use std::fs;
+use std::iter;
 use std::path::Path;
 use std::process::Command;
+use std::sync::Mutex;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
@@ -75,14 +78,7 @@ impl Selection<'_> {
         fs::create_dir_all(logs)?;
         println!("The output of the tests is in {}.", logs.display());
 
-        let test_group = |uses_clocks| -> Vec<Outcome> {
-            let areas = self.areas.iter().filter(|area| area.uses_clocks() == uses_clocks);
-            areas.map(|area| self.test_with_log(*area, logs)).collect()
-        };
-        // One thread runs the areas that only compute, and the other one those that use clocks.
-        let (mut outcomes, with_clocks) =
-            shell::side_by_side(|| test_group(false), || test_group(true));
-        outcomes.extend(with_clocks);
+        let outcomes = on_two_threads(self.areas, |area| self.test_with_log(area, logs));
 
         print!("\n{}", summary::table(&outcomes, self.tier, build_time, began.elapsed()));
         let failures: Vec<String> = outcomes.iter().filter_map(Outcome::failure).collect();
@@ -171,5 +167,51 @@ impl Selection<'_> {
             command = shell::in_background(&command);
         }
         shell::run(&mut command)
+    }
+}
+
+/// Calls `test` once for each area, and returns all results.
+///
+/// One thread takes the areas that use clocks, so that no two of them run at once. Each other area goes to the thread
+/// that is free first.
+fn on_two_threads<T: Send>(areas: &[Area], test: impl Fn(Area) -> T + Sync) -> Vec<T> {
+    let with_clocks = areas.iter().copied().filter(|area| area.uses_clocks());
+    let computing = Mutex::new(areas.iter().copied().filter(|area| !area.uses_clocks()));
+    let next_computing = || computing.lock().expect("taking an area cannot panic").next();
+
+    let (mut results, others): (Vec<T>, Vec<T>) = shell::side_by_side(
+        || iter::from_fn(next_computing).map(&test).collect(),
+        || with_clocks.chain(iter::from_fn(next_computing)).map(&test).collect(),
+    );
+    results.extend(others);
+    results
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_long_area_does_not_hold_up_the_next_once_those_with_clocks_have_ended() {
+        let (sender, receiver) = mpsc::channel();
+        let receiver = Mutex::new(receiver);
+
+        // `core` ends only after `sim`, so the two must run on different threads.
+        let mut tested = on_two_threads(&[Area::Core, Area::Sim, Area::Nodes], |area| {
+            match area {
+                Area::Core => {
+                    receiver.lock().unwrap().recv_timeout(Duration::from_mins(1)).unwrap();
+                }
+                Area::Sim => sender.send(()).unwrap(),
+                _ => {}
+            }
+            area.to_string()
+        });
+
+        tested.sort();
+        assert_eq!(tested, ["core", "nodes", "sim"]);
     }
 }
