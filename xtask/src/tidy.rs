@@ -8,7 +8,7 @@
 //! | every file begins with a description | `tidy/openings.rs` |
 //! | tests named in documents exist | `tidy/test_names.rs` |
 //! | links and source paths in documents exist | `tidy/links.rs` |
-//! | the manual is short, and its excerpts equal the source | `tidy/manual.rs` |
+//! | the excerpts in the manual equal the source | `tidy/manual.rs` |
 //! | no forbidden words, such as unfinished work, clocks in the core, local paths | `tidy/words.rs` |
 //!
 //! A *finding* is a violation of a rule. It names the place, the rule and what to do. A rule that allows exceptions

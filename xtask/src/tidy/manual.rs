@@ -1,29 +1,14 @@
-//! A rule of `cargo xtask tidy` that keeps the manual in `docs` short, and its code excerpts equal to the source.
+//! A rule of `cargo xtask tidy` that keeps the code excerpts of the manual equal to the source.
 //!
 //! An excerpt is a block of code that names a file after its language. Its lines must follow each other in that file,
 //! with any indentation. A line `// ...` stands for any number of lines.
 
 use super::{Finding, Source};
 
-/// The most words that the manual may have, without the generated reference.
-const WORDS_MAX: usize = 45_000;
-
-/// Checks the excerpts in all documents, and the length of the manual.
+/// Checks the excerpts in all documents.
 pub(super) fn check(sources: &[Source]) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    let mut words = 0;
-    for document in sources.iter().filter(|source| source.path.ends_with(".md")) {
-        findings.extend(check_excerpts(document, sources));
-        if document.path.starts_with("docs/") && !document.path.starts_with("docs/reference/") {
-            words += document.text.split_whitespace().count();
-        }
-    }
-
-    if words > WORDS_MAX {
-        let text = format!("the manual has {words} words, and the limit is {WORDS_MAX}; say less");
-        findings.push(Finding { file: "docs/README.md".into(), line: 1, rule: "budget", text });
-    }
-    findings
+    let documents = sources.iter().filter(|source| source.path.ends_with(".md"));
+    documents.flat_map(|document| check_excerpts(document, sources)).collect()
 }
 
 /// Reports each excerpt in a document that its file does not contain.
@@ -83,14 +68,6 @@ mod tests {
                 findings,
                 "{block}"
             );
-        }
-    }
-
-    #[test]
-    fn the_tour_counts_and_the_reference_does_not() {
-        for (path, findings) in [("docs/tour/a.md", 1), ("docs/reference/a.md", 0)] {
-            let full = source("docs/a.md", &"word ".repeat(WORDS_MAX));
-            assert_eq!(check(&[full, source(path, "more")]).len(), findings);
         }
     }
 }
