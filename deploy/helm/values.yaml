@@ -1,7 +1,7 @@
 # docs/kubernetes.md explains how to install, update, scale and restore.
 
 # Built from the Dockerfile, in a registry that your cluster can read.
-image: kv:0.5.0
+image: kv:0.6.0
 imagePullSecrets: []
 
 # At least 3. Lower it only with `helm upgrade`, which first hands the data over.

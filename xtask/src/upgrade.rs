@@ -9,7 +9,7 @@ use crate::page::{self, Profile};
 use crate::{shell, workspace};
 
 /// The commit of the release before this one.
-const EARLIER: &str = "be1c55701cbed29aed539be91d465a9c675e489d";
+const EARLIER: &str = "c37132311c0ec22121dd511a328d5a3f8741be52";
 
 /// Runs the test of a rolling upgrade with both releases.
 pub(crate) fn run() -> Result<()> {

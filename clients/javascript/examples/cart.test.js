@@ -1,7 +1,7 @@
 /**
  * A cart that loses an item when the network splits, and its cure. No server is needed:
  *
- *     npm install PATH/TO/kv-client-0.5.0.tgz
+ *     npm install PATH/TO/kv-client-0.6.0.tgz
  *     node --test cart.test.js
  */
 import assert from 'node:assert/strict';

@@ -31,10 +31,16 @@ impl ClusterVersion {
     pub const PARTITION_MOVES: Self = Self(5);
     /// Lets the scans and watches of `eventual` send each value only once. The proxy of 0.4.0 needs a second copy.
     pub const VALUES_ONCE: Self = Self(5);
+    /// Lets a write of `causal` wait for a second disk, and adds the setting for that.
+    pub const SECOND_DISK: Self = Self(6);
+    /// Lets a full shard of `strong` choose the session to end by its use and by its client.
+    pub const FAIR_SESSIONS: Self = Self(6);
+    /// Lets a shard of `strong` drop what its latest revision has replaced.
+    pub const WHOLE_COMPACTION: Self = Self(6);
     /// The oldest version that this release supports.
     pub const OLDEST: Self = Self(4);
     /// The newest version that this release supports. New clusters begin with it.
-    pub const NEWEST: Self = Self(5);
+    pub const NEWEST: Self = Self(6);
 }
 
 /// The program that a node runs. The default describes this build.
