@@ -5,7 +5,7 @@ mod failures;
 mod in_rust;
 mod keyspaces;
 mod leases;
-mod other_services;
+pub(crate) mod other_services;
 mod programs;
 mod results;
 mod sessions;

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::driver::{Language, Options, PATIENT};
 
 /// The last two have the headers that web frameworks commonly add.
-const RESPONSES: [&str; 5] = [
+pub(crate) const RESPONSES: [&str; 5] = [
     "200 OK\r\ncontent-type: application/json\r\ncontent-length: 15\r\n\r\n{\"status\":\"ok\"}",
     "204 No Content\r\n\r\n",
     "200 OK\r\ncontent-type: text/event-stream\r\ncontent-length: 7\r\n\r\nid: 1\n\n",
@@ -60,7 +60,7 @@ fn the_commands_take_no_other_service_for_a_node() {
 }
 
 /// Returns the address of a service that has one response to all requests.
-fn start_service(response: &'static str) -> String {
+pub(crate) fn start_service(response: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     thread::spawn(move || {
