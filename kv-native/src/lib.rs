@@ -14,6 +14,7 @@
 //! service   typed calls, scans, sessions and watches, without HTTP
 //! server    transport → driver → workers → disk         the driver's task owns the node
 //!           connections, secure, auth, config, log
+//! text      small text files, in whichever encoding an editor has saved them
 //! units     durations and sizes, as people write them
 //! ```
 //!
@@ -36,4 +37,5 @@ mod proxy;
 #[path = "../../tests/src/reference.rs"]
 pub mod reference;
 mod service;
+mod text;
 mod units;

@@ -2,6 +2,7 @@
 
 #[cfg(target_os = "linux")]
 mod recipes;
+mod text_files;
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;

@@ -24,7 +24,8 @@ use serde_json::json;
 use self::authority::Authority;
 use super::{Exit, report_done};
 use crate::server::config::check_name;
-use crate::server::secure::{create_secret, read_private};
+use crate::server::secure::{create_secret, read_password};
+use crate::text;
 
 const PORT: u16 = 7101;
 const SECRET_FILE: &str = "cluster.secret";
@@ -144,12 +145,11 @@ impl<'a> Cluster<'a> {
     /// Reads the secrets in the folder, after creating those that a new cluster lacks.
     fn open(args: &'a InitArgs, is_new: bool) -> io::Result<Self> {
         create_folder(&args.dir)?;
-        let secret = open_secret(&args.dir, SECRET_FILE, "secret", is_new);
-        let password = open_secret(&args.dir, PASSWORD_FILE, "password", is_new);
+        let secret = open_secret(&args.dir, SECRET_FILE, is_new);
+        let password = open_secret(&args.dir, PASSWORD_FILE, is_new);
 
         let also_file = args.dir.join(EXTRA_NAMES_FILE);
-        let earlier =
-            if also_file.exists() { fs::read_to_string(&also_file)? } else { String::new() };
+        let earlier = if also_file.exists() { text::read(&also_file)? } else { String::new() };
         let mut names: BTreeSet<String> = earlier.split_whitespace().map(String::from).collect();
         names.extend(args.also.iter().cloned());
         let also = Vec::from_iter(names);
@@ -177,7 +177,7 @@ impl<'a> Cluster<'a> {
         let mut options = self.node_options(host, &etc);
         let mut files = vec![
             (SECRET_FILE, self.secret.clone()),
-            ("ca.pem", fs::read_to_string(self.args.dir.join("ca.pem"))?),
+            ("ca.pem", text::read_lossy(&self.args.dir.join("ca.pem"))?),
             ("node.pem", certificate),
             ("node.key", key),
         ];
@@ -214,7 +214,7 @@ impl<'a> Cluster<'a> {
 
         // A host that is added later gets `KV_JOIN`, so that it only joins. Otherwise, the added hosts could found a
         // second cluster among themselves. A host of an earlier run keeps the role that its old options show.
-        let earlier = fs::read_to_string(etc.join("kv.env"));
+        let earlier = text::read_lossy(&etc.join("kv.env"));
         let is_founder = self.is_new || earlier.is_ok_and(|options| !options.contains("KV_JOIN="));
         if !is_founder {
             options += &format!("KV_JOIN={}\n", self.list_hosts(|host| format!("{host}:{PORT}")));
@@ -246,8 +246,9 @@ impl<'a> Cluster<'a> {
     }
 }
 
-/// Reads a file with a secret, which is first created if the cluster is new. Errors call its content `what`.
-fn open_secret(folder: &Path, name: &str, what: &str, is_new: bool) -> io::Result<String> {
+/// Reads a file with a secret, which is first created if the cluster is new. Refuses a file that would keep
+/// the nodes from starting.
+fn open_secret(folder: &Path, name: &str, is_new: bool) -> io::Result<String> {
     let path = folder.join(name);
     if !path.exists() {
         if !is_new {
@@ -257,7 +258,14 @@ fn open_secret(folder: &Path, name: &str, what: &str, is_new: bool) -> io::Resul
         }
         create_secret(Some(&path)).map_err(io::Error::other)?;
     }
-    read_private(&path, what).map_err(io::Error::other)
+
+    if name == PASSWORD_FILE {
+        read_password(&path).map_err(io::Error::other)?;
+    } else {
+        // The file exists, so this only checks it.
+        create_secret(Some(&path)).map_err(io::Error::other)?;
+    }
+    text::read_lossy(&path)
 }
 
 /// Parses a host. The text also becomes the name of its node and of its folder, so it must be a valid node name, and

@@ -50,7 +50,7 @@ use crate::server::driver::{Control, Ending, Handle};
 use crate::server::limits::{Budget, Limits, Program};
 use crate::server::log::AuditLog;
 use crate::server::recorder::Recorder;
-use crate::server::secure::{Reach, Security, is_local_name, read_private};
+use crate::server::secure::{Reach, Security, is_local_name, read_password};
 use crate::server::transport::{Transport, keep_checking_addresses, keep_dialling};
 use crate::server::{config, driver, log};
 use crate::service::monitor::MonitorState;
@@ -156,7 +156,8 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     // The start time and a random number identify this process to the other nodes.
     let process = (clock.now().wall.0, u64::from_le_bytes(random()?));
     let boot = boot(&config, &setup, limits.budget, access_rules(args, &security))?;
-    let password = args.access.admin_password_file.as_deref().map(read_password).transpose()?;
+    let password = args.access.admin_password_file.as_deref().map(read_password).transpose();
+    let password = password.map_err(Exit::misuse)?;
     let opening =
         Opening::new(boot, &config, &setup.data, &setup.own_addresses, args.restore.clone());
 
@@ -242,13 +243,6 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
 fn start_dialling(transport: &Transport, seeds: Vec<String>) {
     tokio::spawn(keep_dialling(transport.clone(), seeds));
     tokio::spawn(keep_checking_addresses(transport.clone()));
-}
-
-/// Reads the file of `--admin-password-file`.
-fn read_password(path: &Path) -> Result<Password, Exit> {
-    let text = read_private(path, "password").map_err(Exit::misuse)?;
-    Password::new(text.lines().next().unwrap_or_default().into())
-        .map_err(|problem| Exit::misuse(format!("{} cannot be used: {problem}", path.display())))
 }
 
 /// Creates the service, and starts the background tasks that use it on behalf of the node itself.

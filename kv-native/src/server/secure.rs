@@ -18,12 +18,14 @@ mod accept;
 mod address_class;
 mod certificate;
 mod secret;
+mod secret_file;
 
 pub(crate) use accept::{Channel, Wire};
 pub use address_class::{Reach, Sources};
 pub(crate) use address_class::{is_internal_name, is_local_name};
 pub(crate) use certificate::ClientCertificate;
-pub(crate) use secret::{Key, KeyRing, create as create_secret, read_private};
+pub(crate) use secret::{Key, KeyRing};
+pub(crate) use secret_file::{create as create_secret, read_password};
 
 use std::io;
 use std::path::PathBuf;

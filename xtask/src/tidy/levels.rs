@@ -117,7 +117,7 @@ const NATIVE: [Table; 4] = [
     Table {
         parent: "crate",
         levels: &[Ordered(&[
-            "units", "server", "service", "api", "proxy", "exit", "client", "local", "cli",
+            "units", "text", "server", "service", "api", "proxy", "exit", "client", "local", "cli",
         ])],
     },
     Table {

@@ -2,9 +2,9 @@
 //!
 //! The authority is two files: the private key `ca.key`, and the certificate `ca.pem`, which clients trust.
 
+use std::io;
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use std::{fs, io};
 
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
@@ -14,6 +14,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
 use super::write_private;
+use crate::text;
 
 const DAY: Duration = Duration::from_secs(86_400);
 const AUTHORITY_DAYS: u32 = 20 * 365;
@@ -48,7 +49,7 @@ impl Authority {
         let unreadable = |error: &dyn std::error::Error| {
             io::Error::other(format!("{} cannot be read: {error}", key_file.display()))
         };
-        let text = fs::read_to_string(&key_file).map_err(|error| unreadable(&error))?;
+        let text = text::read_lossy(&key_file).map_err(|error| unreadable(&error))?;
         let pair = KeyPair::from_pem(&text).map_err(|error| unreadable(&error))?;
 
         if !certificate_file.exists() {
@@ -58,8 +59,9 @@ impl Authority {
 
         // A certificate contains the bytes of its public key, so a search shows whether the files belong together.
         // An unreadable certificate counts as empty, so the search fails.
+        let pem = text::read_lossy(&certificate_file).unwrap_or_default();
         let signed =
-            CertificateDer::from_pem_file(&certificate_file).unwrap_or_else(|_| Vec::new().into());
+            CertificateDer::from_pem_slice(pem.as_bytes()).unwrap_or_else(|_| Vec::new().into());
         if memchr::memmem::find(&signed, pair.public_key_raw()).is_none() {
             let message = format!(
                 "{} is not the certificate of {}",

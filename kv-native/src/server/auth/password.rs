@@ -9,6 +9,8 @@ use kv_core::model::auth::Hidden;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
+use crate::text::MARK;
+
 /// The allowed length of a password, in characters.
 const ALLOWED_LENGTH: std::ops::RangeInclusive<usize> = 8..=1_000;
 
@@ -25,8 +27,11 @@ static DUMMY_HASH: LazyLock<Option<String>> =
 pub(crate) struct Password(String);
 
 impl Password {
-    /// Checks the length of a password.
-    pub(crate) fn new(password: String) -> Result<Self, String> {
+    /// Checks the length of a password. A byte order mark before it comes from a file, and is dropped.
+    pub(crate) fn new(mut password: String) -> Result<Self, String> {
+        if password.starts_with(MARK) {
+            password.remove(0);
+        }
         if ALLOWED_LENGTH.contains(&password.chars().count()) {
             return Ok(Self(password));
         }
@@ -49,7 +54,12 @@ pub(crate) async fn password_matches(password: String, hashed: Option<Hidden<Str
         let stored = hashed.as_ref().map(|hashed| &hashed.0);
         let Some(hash) = stored.or(DUMMY_HASH.as_ref()) else { return false };
         let Ok(hash) = PasswordHash::new(hash) else { return false };
-        let is_same = Argon2::default().verify_password(password.as_bytes(), &hash).is_ok();
+        let matches =
+            |text: &str| Argon2::default().verify_password(text.as_bytes(), &hash).is_ok();
+
+        // Up to 0.5.0, the byte order mark of a file was hashed with the password, and such hashes are still stored.
+        let password = password.strip_prefix(MARK).unwrap_or(&password);
+        let is_same = matches(password) || matches(&format!("{MARK}{password}"));
         // Guessing the password of `DUMMY_HASH` must not log in an unknown user.
         is_same && stored.is_some()
     };
@@ -91,5 +101,18 @@ mod tests {
         assert!(!password_matches("correct horsf".into(), Some(hashed)).await);
         assert!(!password_matches("not the password of any user".into(), None).await);
         assert!(Password::new("short".into()).is_err());
+    }
+
+    #[tokio::test]
+    async fn a_byte_order_mark_counts_neither_in_a_password_nor_in_a_stored_hash() {
+        let marked = format!("{MARK}correct horse");
+        assert_eq!(Password::new(marked.clone()).unwrap().0, "correct horse");
+
+        for stored in [&marked, "correct horse"] {
+            let hashed = Some(Hidden(hash(stored).unwrap()));
+            assert!(password_matches("correct horse".into(), hashed.clone()).await);
+            assert!(password_matches(marked.clone(), hashed.clone()).await);
+            assert!(!password_matches(format!("{MARK}wrong horse"), hashed).await);
+        }
     }
 }

@@ -18,6 +18,7 @@ use x509_cert::der::Decode;
 use x509_cert::der::oid::db::rfc4519::COMMON_NAME;
 
 use super::{Loaded, provider};
+use crate::text;
 
 /// What a verified certificate says about a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,7 +67,9 @@ pub(super) fn read(
     authorities: Option<&Path>,
 ) -> Result<Loaded<ServerCertificate>, String> {
     let read_file = |path: &Path| {
-        std::fs::read(path).map_err(|error| format!("{} cannot be read: {error}", path.display()))
+        let text = text::read_lossy(path);
+        text.map(String::into_bytes)
+            .map_err(|error| format!("{} cannot be read: {error}", path.display()))
     };
     let chain_text = read_file(chain)?;
     let key_text = read_file(key)?;
@@ -173,6 +176,18 @@ mod tests {
 
     fn file(name: &str) -> std::path::PathBuf {
         Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/certificates").join(name)
+    }
+
+    #[test]
+    fn a_byte_order_mark_hides_no_certificate() {
+        let folder = tempfile::tempdir().unwrap();
+        let [chain, key] = ["node.pem", "node.key"].map(|name| {
+            let marked = folder.path().join(name);
+            let pem = std::fs::read_to_string(file(name)).unwrap();
+            std::fs::write(&marked, format!("\u{feff}{pem}")).unwrap();
+            marked
+        });
+        assert_eq!(read(&chain, &key, Some(&chain)).unwrap().warning, None);
     }
 
     #[test]

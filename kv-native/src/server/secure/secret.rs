@@ -2,26 +2,20 @@
 //!
 //! Each secret yields a key pair, the same on every node, so there are no certificates to issue or renew.
 //! In the handshake both sides prove with raw public keys (RFC 7250) that they know a secret of the
-//! cluster. The file has one secret per line. A node uses the first and accepts all, so a secret can be
+//! cluster. The [file](super::secret_file) may have several. A node uses the first and accepts all, so a secret can be
 //! replaced while the cluster runs: add the new one on all nodes, move it to the first line on all nodes,
 //! then remove the old one.
 //!
 //! A second key is derived from each secret to sign *causal contexts*: the records of what a client has seen, which the
-//! client sends back with later requests. This file also creates the secret file, and checks its permissions.
+//! client sends back with later requests.
 
 use std::fmt;
-use std::fs::{self, OpenOptions, Permissions};
-use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 use std::sync::Arc;
 
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::digest::{SHA256, digest};
 use ring::hkdf::{HKDF_SHA256, Prk, Salt};
 use ring::hmac;
-use rustix::process::{getegid, geteuid};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
 use rustls::crypto::ring::sign::any_eddsa_type;
@@ -38,26 +32,14 @@ use rustls::{
     PeerMisbehaved, ServerConfig, SignatureScheme,
 };
 
+use super::secret_file::read_secrets;
 use super::{Loaded, provider};
-use crate::server::auth::new_key;
 
 /// The protocol name (ALPN) of links between nodes.
 pub(crate) const LINK_PROTOCOL: &[u8] = b"kv-link";
 
-/// The shortest secret, in characters: 32 hexadecimal digits are 128 bits.
-const CHARACTERS_MIN: usize = 32;
-
-/// The most secrets in a file. Replacing one takes two.
-const SECRETS_MAX: usize = 16;
-
 /// The bytes before the 32 bytes of an Ed25519 key in PKCS #8 (RFC 8410).
 const PKCS8_HEAD: [u8; 16] = [48, 46, 2, 1, 0, 48, 5, 6, 3, 43, 101, 112, 4, 34, 4, 32];
-
-/// The permission bits that a private file must not have: its group may only read it, and others may do nothing.
-const FORBIDDEN_MODE: u32 = 0o037;
-
-/// The permissions of a new secret file.
-const OWNER_ONLY_MODE: u32 = 0o600;
 
 /// The public key derived from a secret.
 #[derive(Clone, PartialEq, Eq)]
@@ -78,15 +60,13 @@ pub(crate) struct KeyRing {
 impl KeyRing {
     /// Reads a file of secrets.
     pub(super) fn read(path: &Path) -> Result<Loaded<Self>, String> {
-        let text = read_private(path, "secret")?;
-        let secrets = parse_secrets(&text)
-            .map_err(|problem| format!("the secret file {} {problem}", path.display()))?;
+        let secrets = read_secrets(path)?;
         let key_ring = Self::of(&secrets)
             .map_err(|error| format!("cannot derive keys from the cluster secret: {error}"))?;
         let names: Vec<String> = key_ring.keys.iter().map(Key::to_string).collect();
         let reload_message = format!("the cluster secrets are now {}", names.join(", "));
         Ok(Loaded {
-            bytes: text.into_bytes(),
+            bytes: secrets.join("\n").into_bytes(),
             value: Arc::new(key_ring),
             reload_message,
             warning: None,
@@ -99,9 +79,11 @@ impl KeyRing {
     }
 
     /// Derives the keys of these secrets. The first secret is the one that this node uses.
-    fn of(secrets: &[&str]) -> Result<Self, Error> {
-        let pairs =
-            secrets.iter().map(|secret| key_pair_of(secret)).collect::<Result<Vec<_>, _>>()?;
+    fn of(secrets: &[impl AsRef<str>]) -> Result<Self, Error> {
+        let pairs = secrets
+            .iter()
+            .map(|secret| key_pair_of(secret.as_ref()))
+            .collect::<Result<Vec<_>, _>>()?;
         let keys: Vec<Key> =
             pairs.iter().flat_map(|pair| pair.cert.first()).cloned().map(Key).collect();
         let own = Arc::new(pairs.into_iter().next().ok_or(Error::NoCertificatesPresented)?);
@@ -129,8 +111,10 @@ impl KeyRing {
         client.resumption = Resumption::disabled();
         client.enable_sni = false;
 
-        let contexts =
-            secrets.iter().map(|secret| context_key_of(secret)).collect::<Result<_, _>>()?;
+        let contexts = secrets
+            .iter()
+            .map(|secret| context_key_of(secret.as_ref()))
+            .collect::<Result<_, _>>()?;
         Ok(Self { keys, server: Arc::new(server), client: Arc::new(client), contexts })
     }
 
@@ -193,105 +177,6 @@ fn key_pair_of(secret: &str) -> Result<CertifiedKey, Error> {
     // With raw public keys, the TLS library takes the public key in the place of a certificate.
     let public = key.public_key().map(|key| CertificateDer::from(key.to_vec()));
     Ok(CertifiedKey::new(public.into_iter().collect(), key))
-}
-
-/// Reads a file with a secret or a password; `what` is the word for it in errors. The file is refused if anybody but
-/// its owner may change it, or anybody outside its group may read it.
-pub(crate) fn read_private(path: &Path, what: &str) -> Result<String, String> {
-    let name = path.display();
-    let failed = |error: io::Error| {
-        let hint = hint_for_unreadable(path, what, error.kind());
-        format!("cannot read the {what} file {name}: {error}{hint}")
-    };
-
-    let found = fs::metadata(path).map_err(failed)?;
-    if !found.is_file() {
-        return Err(format!("the {what} file {name} is not a regular file"));
-    }
-    if found.permissions().mode() & FORBIDDEN_MODE != 0 {
-        return Err(format!(
-            "other users of this machine can access the {what} file {name}; run chmod 600 {name}, or chmod 640 if kv reads it through its group"
-        ));
-    }
-    fs::read_to_string(path).map_err(failed)
-}
-
-/// What to do about a private file that cannot be read, as the end of a message. It may be empty.
-fn hint_for_unreadable(path: &Path, what: &str, error: ErrorKind) -> String {
-    match (error, fs::metadata(path)) {
-        (ErrorKind::NotFound, _) if what == "secret" => {
-            "; create one with kv secret FILE, and copy it to all machines in the cluster".into()
-        }
-        (ErrorKind::PermissionDenied, Ok(file)) => {
-            let name = path.display();
-            let user = geteuid().as_raw();
-            let group = getegid().as_raw();
-            format!(
-                "; it belongs to user {}, but kv runs as user {user}. Run chgrp {group} {name} and chmod 640 {name}",
-                file.uid()
-            )
-        }
-        _ => String::new(),
-    }
-}
-
-/// Parses the secrets in a text. The error says what is wrong, but never quotes the text.
-fn parse_secrets(text: &str) -> Result<Vec<&str>, String> {
-    let secrets: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
-    if secrets.is_empty() {
-        return Err("is empty; remove it, and create a new one with kv secret FILE".into());
-    }
-    if let Some(index) = secrets.iter().position(|secret| secret.len() < CHARACTERS_MIN) {
-        return Err(format!(
-            "has a secret that can be guessed: secret {} is shorter than {CHARACTERS_MIN} \
-             characters; create a better one with kv secret",
-            index + 1
-        ));
-    }
-    if secrets.len() > SECRETS_MAX {
-        return Err(format!("has more than {SECRETS_MAX} secrets; remove old ones"));
-    }
-    Ok(secrets)
-}
-
-/// Creates a secret for `kv secret`. Returns the text to print, and whether a file was created.
-///
-/// Without a path, the text is the secret. With one, the text is empty, and the secret goes into a file that only its
-/// owner can read. If that file exists, it is only checked.
-pub(crate) fn create(path: Option<&Path>) -> Result<(String, bool), String> {
-    let secret = URL_SAFE_NO_PAD.encode(new_key()?.0) + "\n";
-    let Some(path) = path else { return Ok((secret, false)) };
-
-    // Several processes may try this at once. Each writes a complete draft, and then links it to the real name. Unlike
-    // a rename, a link fails if that name exists, so the first process wins, and nobody sees half a file.
-    let draft = path.with_extension(format!("new-{}", std::process::id()));
-    let written = write_private(&draft, &secret).and_then(|()| fs::hard_link(&draft, path));
-    // If the draft remains, it contains a secret that is not in use.
-    drop(fs::remove_file(&draft));
-
-    match written {
-        Ok(()) => Ok((String::new(), true)),
-        Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-            parse_secrets(&read_private(path, "secret")?)
-                .map_err(|problem| format!("the secret file {} {problem}", path.display()))?;
-            Ok((String::new(), false))
-        }
-        Err(error) => Err(format!("cannot write the secret file {}: {error}", path.display())),
-    }
-}
-
-/// Durably writes a file that only its owner can read.
-fn write_private(path: &Path, text: &str) -> io::Result<()> {
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(OWNER_ONLY_MODE)
-        .open(path)?;
-    // `mode` applies only if the file is new.
-    file.set_permissions(Permissions::from_mode(OWNER_ONLY_MODE))?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()
 }
 
 /// Accepts peers that authenticate with one of the keys.
@@ -446,40 +331,5 @@ mod tests {
             assert_eq!(link(one, other).await, [true; 2], "{one:?} {other:?}");
             assert_eq!(link(other, one).await, [true; 2], "{other:?} {one:?}");
         }
-    }
-
-    #[test]
-    fn errors_about_a_secret_file_never_show_the_secret() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("secret");
-        let error = |text: &str, mode: u32| {
-            fs::write(&path, text).unwrap();
-            fs::set_permissions(&path, Permissions::from_mode(mode)).unwrap();
-            let error = KeyRing::read(&path).err().unwrap();
-            assert!(text.trim().is_empty() || !error.contains(text.trim()), "{error}");
-            error
-        };
-        assert!(error(" \n", 0o600).contains("is empty"));
-        assert!(error("hunter2", 0o600).contains("can be guessed"));
-        assert!(error(OLD, 0o644).contains("chmod 600"));
-        assert!(error(&format!("{OLD}\n").repeat(17), 0o600).contains("more than"));
-        fs::write(&path, format!("{OLD}\n").repeat(16)).unwrap();
-        assert!(KeyRing::read(&path).is_ok());
-        fs::remove_file(&path).unwrap();
-        assert!(KeyRing::read(&path).err().unwrap().contains("kv secret"));
-    }
-
-    #[test]
-    fn a_secret_file_is_created_once_and_readable_only_by_its_owner() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("secret");
-        assert_eq!(create(Some(&path)), Ok((String::new(), true)));
-        let first = fs::read_to_string(&path).unwrap();
-        assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
-        assert_eq!(create(Some(&path)), Ok((String::new(), false)));
-        assert_eq!(fs::read_to_string(&path).unwrap(), first);
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1, "the draft is removed");
-        assert_eq!(KeyRing::read(&path).unwrap().value.keys().len(), 1);
-        assert_ne!(create(None).unwrap().0, first);
     }
 }
