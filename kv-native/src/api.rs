@@ -10,7 +10,7 @@ pub(crate) mod http;
 mod openapi_router;
 pub(crate) mod v1;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use axum::Router;
 use axum::body::Body;
@@ -32,7 +32,7 @@ use http::app::App;
 use http::error::Failure;
 use http::grpc::is_grpc;
 use http::origin_guard::Guarded;
-use http::{cross_origin, headers, names, origin_guard};
+use http::{cross_origin, headers, names, origin_guard, own_cluster};
 
 /// Builds the handler that answers all HTTP requests to a node. `page` has the files of the web page.
 pub(crate) fn handler(app: App, page: &http::page_files::PageFiles) -> Handler {
@@ -45,7 +45,8 @@ pub(crate) fn handler(app: App, page: &http::page_files::PageFiles) -> Handler {
         .route(LINK, get(accept_link))
         .method_not_allowed_fallback(wrong_method)
         .fallback(unknown_path);
-    let serve = guarded(router.with_state(Arc::clone(&shared)), shared);
+    let serve =
+        guarded_for(router.with_state(Arc::clone(&shared)), Arc::clone(&shared), Some(shared));
 
     Arc::new(move |peer, mut request| {
         // A client sends further requests over its WebSocket. The `Dispatcher` lets the socket's task pass each of them
@@ -70,20 +71,26 @@ pub(crate) fn handler_while_restoring() -> Handler {
 /// Puts the checks that every request must pass in front of a router. `program` is the server that supplies the rules,
 /// such as a node. The checks are not a layer of the router, which would clone and box them several times per request.
 pub(crate) fn guarded(router: Router, program: Arc<impl Guarded>) -> Handler {
+    guarded_for(router, program, None)
+}
+
+/// Like [`guarded`]. If the program is a `node`, it also refuses the requests for other clusters.
+fn guarded_for(router: Router, program: Arc<impl Guarded>, node: Option<Arc<App>>) -> Handler {
     Arc::new(move |peer, mut request| {
         if compat::etcd::opens_request_stream(&request) {
             // On etcd's streams for watches and lease renewals, the client sends without waiting for responses. The
             // backlog gives its many small messages room to wait until the handler reads them.
             request = request.map(|body| peer.connection.with_backlog(body));
         }
-        Box::pin(check_all(Arc::clone(&program), router.clone(), peer, request))
+        Box::pin(check_all(Arc::clone(&program), node.clone(), router.clone(), peer, request))
     })
 }
 
-/// Takes a request through the checks, in this order: its origin, the limits of its sender, its standard headers, and
-/// its token. If it passes them all, the router answers it.
+/// Takes a request through the checks, in this order: its origin, its cluster, the limits of its sender, its standard
+/// headers, and its token. If it passes them all, the router answers it.
 async fn check_all(
     program: Arc<impl Guarded>,
+    node: Option<Arc<App>>,
     mut router: Router,
     peer: Peer,
     mut request: Request,
@@ -93,11 +100,23 @@ async fn check_all(
     let is_head = request.method() == Method::HEAD;
     let dialect = &Dialect::of(&request);
 
+    // A node that has no cluster yet may get one while `authorize` waits. Its name is then found, and checked, later.
+    let cluster = &OnceLock::new();
+    let check_cluster = |request: &Request| {
+        let Some(node) = &node else { return Ok(()) };
+        let name = own_cluster::name_for(&node.service, request);
+        own_cluster::check(name.map(|name| cluster.get_or_init(|| name)), request)
+    };
+    let has_cluster = node.as_ref().is_some_and(|node| node.service.status().layout.is_some());
+
     // These closures run only once the request is admitted, and each calls the one defined before it: `serve` checks
     // the standard headers, `authorize` checks the token, and `route` calls the router.
     let route = move |mut request: Request| {
+        if !has_cluster && let Err(failure) = check_cluster(&request) {
+            return std::future::ready(Response::from(failure)).left_future();
+        }
         request.extensions_mut().insert(ConnectInfo(peer.clone()));
-        router.call(request).map(|Ok(response)| response)
+        router.call(request).map(|Ok(response)| response).right_future()
     };
     let authorize = |request| program.authorize(peer, request, route);
     let serve =
@@ -108,7 +127,8 @@ async fn check_all(
     // `Some` if the request comes from a web page of another origin that may read the response (CORS).
     let allowed_origin = program.allowed_origin(&request);
     let checked = origin_guard::check(program, peer, &request)
-        .and_then(|()| check_handshake(&request, dialect));
+        .and_then(|()| check_handshake(&request, dialect))
+        .and_then(|()| if has_cluster { check_cluster(&request) } else { Ok(()) });
     let mut response = if let Err(failure) = checked {
         connections::refuse(peer, request.version(), dialect.translate(failure.into()))
     } else if allowed_origin.is_some()
@@ -125,6 +145,9 @@ async fn check_all(
     origin_guard::protect(response.headers_mut());
     // This header lets a client tell a node from another service at the same address.
     response.headers_mut().insert(names::API, HeaderValue::from_static("1"));
+    if let Some(name) = cluster.get() {
+        response.headers_mut().insert(names::CLUSTER, name.clone());
+    }
     if let Some(origin) = allowed_origin {
         cross_origin::let_origin_read(response.headers_mut(), origin);
     }

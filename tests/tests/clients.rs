@@ -1,5 +1,6 @@
 //! One list of scenarios for the Rust, Python and JavaScript clients, on nodes that are killed meanwhile.
 
+mod clusters;
 mod driver;
 mod failures;
 mod in_rust;
@@ -57,6 +58,9 @@ scenarios! {
 // These need relays, TLS or the HTTP API, which simulated nodes lack.
 scenarios! {
     [rust = Rust, python = Python, javascript = JavaScript]:
+    clusters::a_failover_never_leads_into_another_cluster,
+    clusters::a_client_follows_a_restore_at_the_same_address,
+    clusters::a_client_follows_its_node_into_a_merged_cluster,
     leases::an_update_keeps_a_lease_or_a_lifetime,
     failures::a_lost_response_is_unknown_and_the_write_is_not_repeated,
     failures::a_strong_update_takes_effect_once_although_responses_are_lost,

@@ -18,9 +18,11 @@ use std::time::{Duration, Instant};
 use std::{fmt, thread};
 
 use serde::de::DeserializeOwned;
-use ureq::tls::TlsConfig;
 
-use crate::http::{Address, HEALTH_WAIT, MEMBERSHIP, Method, Node, Request, Response, trusting};
+use crate::http::{
+    Address, HEALTH_WAIT, Inherited, KnownCluster, MEMBERSHIP, Method, Node, Options, OwnCluster,
+    Request, Response, trusting,
+};
 use crate::process::PerProcess;
 use crate::strong::{HeldLocks, Sessions};
 use crate::{Causal, Error, ErrorKind, Eventual, Result, Strong};
@@ -37,6 +39,7 @@ pub struct Client(Arc<PerProcess<Shared>>);
 struct Shared {
     /// The nodes in the order of their addresses. There is at least one.
     nodes: Vec<Node>,
+    cluster: Arc<OwnCluster>,
     timeout: Duration,
     /// See [`Builder::fail_fast`].
     fails_fast: bool,
@@ -54,7 +57,7 @@ struct State {
     current: usize,
     /// Whether the node `current` has served the last request, and so needs no health check.
     is_healthy: bool,
-    /// Whether any node has ever accepted a connection.
+    /// Whether any node of the cluster has ever accepted a connection.
     has_connected: bool,
 }
 
@@ -62,22 +65,31 @@ struct State {
 #[must_use]
 pub struct Builder {
     addresses: Vec<Address>,
-    token: Option<String>,
-    tls: TlsConfig,
+    options: Options,
+    cluster: Inherited,
     timeout: Duration,
     fails_fast: bool,
 }
 
 impl Builder {
-    /// Sends this token with each request, as `kv auth token` creates it.
-    pub fn token(self, token: &str) -> Self {
-        Self { token: Some(token.trim().into()), ..self }
+    /// Sends this token with each request, as `kv auth token` creates it. For another machine, that needs
+    /// [`Self::trust`], or an address with `https://` or `http://`.
+    pub fn token(mut self, token: &str) -> Self {
+        self.options.token = Some(token.trim().into());
+        self
     }
 
-    /// Trusts only these PEM certificates for `https://`, instead of the public authorities. Fails if there are none.
-    pub fn trust(self, pem: &[u8]) -> Result<Self> {
+    /// Trusts only these PEM certificates, instead of the public authorities. Fails if there are none. Addresses of
+    /// other machines then use TLS, unless they say `http://`.
+    pub fn trust(mut self, pem: &[u8]) -> Result<Self> {
         let tls = trusting(pem).ok_or_else(|| invalid("it contains no PEM certificate"))?;
-        Ok(Self { tls, ..self })
+        self.options.authority = Some(tls);
+        Ok(self)
+    }
+
+    /// Uses the cluster that [`Client::cluster`] has returned, instead of the first one that answers.
+    pub fn cluster(self, cluster: KnownCluster) -> Self {
+        Self { cluster: Arc::new(Mutex::new(Some(cluster))), ..self }
     }
 
     /// For how long a call tries again while the cluster is unavailable; 30 seconds by default.
@@ -90,10 +102,14 @@ impl Builder {
         Self { fails_fast: true, ..self }
     }
 
-    /// Creates the client, which connects with its first call. Fails if there is no address.
+    /// Creates the client, which connects with its first call. Fails if there is no address, or if the token would
+    /// go to another machine in plain text, and the address does not say `http://`.
     pub fn build(self) -> Result<Client> {
         if self.addresses.is_empty() {
             return Err(invalid("a client needs the address of at least one node"));
+        }
+        for address in &self.addresses {
+            self.options.check(address)?;
         }
         Ok(Client(Arc::new(PerProcess::new(move || self.shared()))))
     }
@@ -101,11 +117,13 @@ impl Builder {
     fn shared(&self) -> Shared {
         // With another node to turn to, a node that is silent for long gets a health check.
         let has_others = self.addresses.len() > 1;
+        let cluster = Arc::new(OwnCluster::new(&self.addresses, Arc::clone(&self.cluster)));
         let node = |address: &Address| {
-            Node::new(address.clone(), self.token.clone(), self.tls.clone(), has_others)
+            Node::new(address.clone(), &self.options, Arc::clone(&cluster), has_others)
         };
         Shared {
             nodes: self.addresses.iter().map(node).collect(),
+            cluster,
             timeout: self.timeout,
             fails_fast: self.fails_fast,
             state: Mutex::default(),
@@ -129,8 +147,20 @@ impl Client {
 
     /// Like [`Self::builder`], for addresses that are parsed already.
     pub fn builder_of(addresses: Vec<Address>) -> Builder {
-        let timeout = Duration::from_secs(30);
-        Builder { addresses, token: None, tls: TlsConfig::default(), timeout, fails_fast: false }
+        Builder {
+            addresses,
+            options: Options::default(),
+            cluster: Inherited::default(),
+            timeout: Duration::from_secs(30),
+            fails_fast: false,
+        }
+    }
+
+    /// The cluster that this client uses; `None` until a node has named one. The client passes over the nodes of other
+    /// clusters, unless a restore or a merge has replaced its own at most of its addresses.
+    #[must_use]
+    pub fn cluster(&self) -> Option<KnownCluster> {
+        self.0.cluster.known()
     }
 
     /// The keyspace that stays available, and keeps concurrent writes as siblings.
@@ -224,9 +254,30 @@ impl Client {
         }
     }
 
+    /// Makes a round over the nodes, and a second one if the first shows that another cluster has replaced the own.
+    fn try_nodes<T>(
+        &self,
+        request: &Request,
+        mut attempt: impl FnMut(&Node) -> Result<T>,
+    ) -> Result<T> {
+        let cluster = &self.0.cluster;
+        let before = cluster.id();
+        match self.try_each_node(request, &mut attempt) {
+            Err(error) if error.kind() == ErrorKind::Unavailable && before.is_some() => {
+                cluster.follow_replacement();
+                if cluster.id() == before {
+                    Err(error)
+                } else {
+                    self.try_each_node(request, attempt)
+                }
+            }
+            result => result,
+        }
+    }
+
     /// Makes at most one attempt at each node to which the request may go, and returns the first success. Stops early
     /// at a failure after which the request must not go to another node.
-    fn try_nodes<T>(
+    fn try_each_node<T>(
         &self,
         request: &Request,
         mut attempt: impl FnMut(&Node) -> Result<T>,
@@ -247,8 +298,9 @@ impl Client {
             let is_skipped = health.is_err();
             let result = health.and_then(|()| attempt(node));
 
-            let is_unreachable =
-                result.as_ref().is_err_and(|error| error.code() == "no_connection");
+            let is_unreachable = result
+                .as_ref()
+                .is_err_and(|error| matches!(error.code(), "no_connection" | "other_cluster"));
             if !is_unreachable {
                 self.state().has_connected = true;
             }

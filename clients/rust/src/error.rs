@@ -203,6 +203,7 @@ fn kind_of(code: &str) -> ErrorKind {
         | "dependencies_missing"
         | "moving"
         | "not_member"
+        | "other_cluster"
         | "catching_up"
         | "node_stopped"
         | "node_unreachable"

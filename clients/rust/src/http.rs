@@ -5,6 +5,7 @@
 mod address;
 mod connections;
 mod node;
+mod own_cluster;
 mod request;
 mod silence;
 
@@ -12,7 +13,9 @@ pub use ureq::http::{HeaderMap, HeaderName, Method, StatusCode};
 
 pub use self::address::Address;
 pub(crate) use self::connections::trusting;
-pub(crate) use self::node::Node;
+pub(crate) use self::node::{Node, Options};
+pub use self::own_cluster::KnownCluster;
+pub(crate) use self::own_cluster::{Inherited, OwnCluster};
 pub(crate) use self::request::CONTEXT;
 pub use self::request::{Request, Response, encoded};
 pub(crate) use self::silence::HEALTH_WAIT;

@@ -51,6 +51,7 @@ pub use self::causal::Causal;
 pub use self::client::{Builder, Client};
 pub use self::error::{Error, ErrorKind, Result, repeat_if_unknown};
 pub use self::eventual::Eventual;
+pub use self::http::KnownCluster;
 pub use self::record::{Record, Update};
 pub use self::scan::Scan;
 pub use self::strong::{Compare, Lease, Lock, Outcome, Step, StepResult, Strong, Transaction};

@@ -13,6 +13,7 @@ pub(crate) mod json;
 pub(crate) mod names;
 pub(crate) mod openapi;
 pub(crate) mod origin_guard;
+pub(crate) mod own_cluster;
 pub(crate) mod page_files;
 pub(crate) mod query;
 pub(crate) mod server_sent_events;

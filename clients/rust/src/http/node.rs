@@ -5,6 +5,7 @@
 //! address may lead to some other web server, so a success counts only if its headers show that a node has sent it.
 
 use std::io::Read;
+use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::CertificateError;
@@ -15,7 +16,7 @@ use ureq::{Agent, AsSendBody, Body};
 
 use super::connections::{Connections, NoResponse, read_to_end};
 use super::silence::HealthCheck;
-use super::{Address, HeaderMap, MEMBERSHIP, Request, Response, StatusCode};
+use super::{Address, HeaderMap, MEMBERSHIP, OwnCluster, Request, Response, StatusCode};
 use crate::{Error, ErrorKind, Result};
 
 /// How many idle connections to each node stay open for the next requests.
@@ -33,6 +34,8 @@ const UNANNOUNCED_BYTES_MAX: usize = 64 << 10;
 
 /// Nodes send this header with each response.
 const NODE_HEADER: &str = "kv-api";
+/// The cluster that a response is from, or that a request is meant for.
+const CLUSTER_HEADER: &str = "kv-cluster";
 /// Nodes of release 0.4.0 are recognized by these headers instead. Common web frameworks lack at least one by default.
 const EARLIER_HEADERS: [(&str, &str); 3] = [
     ("x-content-type-options", "nosniff"),
@@ -43,8 +46,30 @@ const EARLIER_HEADERS: [(&str, &str); 3] = [
 /// A node, and the connections to it.
 pub(crate) struct Node {
     address: Address,
+    /// The scheme and the address, with which each URL begins.
+    origin: String,
+    exposes_secrets: bool,
     connections: Connections,
     token: Option<String>,
+    cluster: Arc<OwnCluster>,
+}
+
+/// How a client reaches each of its nodes.
+#[derive(Default)]
+pub(crate) struct Options {
+    pub(crate) token: Option<String>,
+    /// TLS that trusts the authority which the user has named. `None` for the public authorities.
+    pub(crate) authority: Option<TlsConfig>,
+}
+
+impl Options {
+    /// Refuses an address to which the token would go in plain text by accident.
+    pub(crate) fn check(&self, address: &Address) -> Result<()> {
+        if self.token.is_some() && address.exposes_secrets(self.authority.is_some()) {
+            return Err(exposure(address));
+        }
+        Ok(())
+    }
 }
 
 impl Node {
@@ -52,10 +77,14 @@ impl Node {
     /// check whether its node is still healthy. Giving up on the only node early would gain nothing.
     pub(crate) fn new(
         address: Address,
-        token: Option<String>,
-        tls: TlsConfig,
+        options: &Options,
+        cluster: Arc<OwnCluster>,
         has_others: bool,
     ) -> Self {
+        let has_authority = options.authority.is_some();
+        let scheme = if address.uses_tls(has_authority) { "https" } else { "http" };
+        let origin = format!("{scheme}://{address}");
+
         let config = Agent::config_builder()
             // Errors have bodies that must be read.
             .http_status_as_error(false)
@@ -66,15 +95,22 @@ impl Node {
             .max_idle_connections(CONNECTIONS_MAX)
             .max_idle_connections_per_host(CONNECTIONS_MAX)
             .timeout_connect(Some(CONNECT_WAIT))
-            .tls_config(tls)
+            .tls_config(options.authority.clone().unwrap_or_default())
             .build();
 
         let health = if has_others {
-            Some(HealthCheck { agent: config.new_agent(), url: address.url(MEMBERSHIP) })
+            Some(HealthCheck { agent: config.new_agent(), url: format!("{origin}{MEMBERSHIP}") })
         } else {
             None
         };
-        Self { address, connections: Connections::new(config, health), token }
+        Self {
+            exposes_secrets: address.exposes_secrets(has_authority),
+            address,
+            origin,
+            connections: Connections::new(config, health),
+            token: options.token.clone(),
+            cluster,
+        }
     }
 
     pub(crate) fn address(&self) -> &Address {
@@ -117,13 +153,20 @@ impl Node {
         body: impl AsSendBody,
         wait: Option<Duration>,
     ) -> Result<http::Response<Body>> {
-        let url = self.address.url(&request.path);
+        if self.exposes_secrets && request.has_secret() {
+            return Err(exposure(&self.address));
+        }
+
+        let url = format!("{}{}", self.origin, request.path);
         let mut head = http::Request::builder().method(&request.method).uri(url);
         for (name, value) in &request.headers {
             head = head.header(name, value);
         }
         if let Some(token) = &self.token {
             head = head.header(AUTHORIZATION, format!("Bearer {token}"));
+        }
+        if let Some(cluster) = self.cluster.id() {
+            head = head.header(CLUSTER_HEADER, cluster);
         }
         if request.body.as_ref().is_some_and(|body| body.len() > UNANNOUNCED_BYTES_MAX) {
             head = head.header(EXPECT, "100-continue");
@@ -138,10 +181,9 @@ impl Node {
 
         // A stream has no time limit, so only a long silence can show that it is broken.
         let silence = if wait.is_none() { Some(SILENCE_MAX) } else { None };
-        let response = self
-            .connections
-            .send(built, wait, silence)
-            .map_err(|error| self.failure(request, &error))?;
+        let response = self.connections.send(built, wait, silence);
+        self.check_cluster(request, response.as_ref().ok())?;
+        let response = response.map_err(|error| self.failure(request, &error))?;
 
         // The status 300 is a success too: it lists the siblings of a key.
         let status = response.status();
@@ -152,6 +194,32 @@ impl Node {
             )));
         }
         Ok(response)
+    }
+
+    /// Notes which cluster the node has named, if it has responded. Fails if that is not the client's own.
+    fn check_cluster(
+        &self,
+        request: &Request,
+        response: Option<&http::Response<Body>>,
+    ) -> Result<()> {
+        let header = response.and_then(|response| response.headers().get(CLUSTER_HEADER));
+        let named = header.and_then(|header| header.to_str().ok());
+        let Err(own) = self.cluster.note(&self.address, named) else { return Ok(()) };
+
+        let problem = format!(
+            "{} belongs to cluster {}, but this client uses cluster {own}",
+            self.address,
+            named.unwrap_or_default()
+        );
+        // The node had no reason to refuse a request that left before the client knew its cluster.
+        let is_refused =
+            response.is_some_and(|response| response.status() == StatusCode::MISDIRECTED_REQUEST);
+        if request.is_write() && !is_refused {
+            return Err(request.lost(&problem));
+        }
+        let message =
+            format!("{problem}; nothing was changed. Use the addresses of one cluster only");
+        Err(Error::new(ErrorKind::Unavailable, "other_cluster", message))
     }
 
     fn read_body(&self, request: &Request, response: http::Response<Body>) -> Result<Response> {
@@ -193,6 +261,13 @@ impl Node {
     }
 }
 
+fn exposure(address: &Address) -> Error {
+    let message = format!(
+        "a token or a password would travel in plain text to {address}; nothing was sent. Write https://{address}, or http://{address} if you trust the network"
+    );
+    Error::new(ErrorKind::Invalid, "usage", message)
+}
+
 fn is_from_node(headers: &HeaderMap) -> bool {
     if headers.contains_key(NODE_HEADER) {
         return true;
@@ -208,7 +283,10 @@ fn is_from_node(headers: &HeaderMap) -> bool {
 /// Why a TLS handshake has failed, and what to do.
 fn explain_distrust(error: &rustls::Error) -> (String, &'static str) {
     let rustls::Error::InvalidCertificate(problem) = error else {
-        return (error.to_string(), "If the node does not use TLS, use http://");
+        return (
+            error.to_string(),
+            "If the node does not use TLS, write http:// before its address",
+        );
     };
     match problem {
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => (

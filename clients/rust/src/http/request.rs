@@ -10,7 +10,8 @@ use bytes::Bytes;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use ureq::http::header::AsHeaderName;
+use serde_json::Value;
+use ureq::http::header::{AUTHORIZATION, AsHeaderName};
 use ureq::http::{HeaderMap, HeaderName, Method, StatusCode};
 
 use super::Address;
@@ -131,6 +132,17 @@ impl Request {
     #[must_use]
     pub fn is_write(&self) -> bool {
         self.is_write
+    }
+
+    /// Whether the request has a token or a password of its own, or its response has a token.
+    pub(super) fn has_secret(&self) -> bool {
+        if self.headers.iter().any(|(name, _)| name == AUTHORIZATION) {
+            return true;
+        }
+
+        let Some(operation) = self.path.strip_prefix("/v1/auth/") else { return false };
+        let body = self.body.as_ref().and_then(|body| serde_json::from_slice::<Value>(body).ok());
+        operation.starts_with("tokens") || body.is_some_and(|body| !body["password"].is_null())
     }
 
     /// Refuses an overlong request before it is sent. If the node closed the connection instead, the outcome of a write

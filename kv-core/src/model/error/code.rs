@@ -190,6 +190,9 @@ codes! {
     /// The node has not joined a cluster yet, or is being removed from it, or was removed.
     /// Use another node.
     NotMember,
+    /// The node belongs to another cluster than the one that `KV-Cluster` names.
+    /// Use another node, and correct the list of addresses.
+    OtherCluster,
     /// The node lags behind other replicas, or lacks the latest users.
     /// Use another node, or wait.
     CatchingUp,

@@ -12,7 +12,7 @@ use axum::http::{HeaderMap, Method, Uri};
 use kv_core::model::error::Code;
 
 use super::authentication::service_for;
-use super::names::{CONTEXT, PROXY};
+use super::names::{CLUSTER, CONTEXT, PROXY};
 use super::openapi::Parameters;
 use super::{App, Failure, Query};
 use crate::service::Service;
@@ -72,10 +72,14 @@ impl FromRequestParts<Arc<HandlerState>> for App {
     }
 }
 
-/// Refuses a `KV-` header that is not `listed`, or occurs twice. `KV-Proxy` is always allowed, because a proxy marks
-/// its requests with it, whatever the operation.
+/// Refuses a `KV-` header that is not `listed`, or occurs twice. `KV-Cluster` and `KV-Proxy` are always allowed,
+/// because clients and proxies send them whatever the operation.
 fn check_kv_headers(headers: &HeaderMap, listed: &Parameters) -> Result<(), Failure> {
-    for name in headers.keys().filter(|name| name.as_str().starts_with("kv-") && **name != PROXY) {
+    for name in headers.keys().filter(|name| name.as_str().starts_with("kv-")) {
+        if name == CLUSTER || name == PROXY {
+            continue;
+        }
+
         if !listed.has_header(name.as_str()) {
             let advice = if name == CONTEXT && listed.has_header("if-match") {
                 "The strong keyspace has no contexts; use If-Match".into()

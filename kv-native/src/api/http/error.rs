@@ -232,6 +232,7 @@ pub(crate) fn status_of(code: Code) -> StatusCode {
         Code::ConditionFailed => StatusCode::PRECONDITION_FAILED,
         Code::ValueTooLarge | Code::BodyTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
         Code::UnsupportedEncoding => StatusCode::UNSUPPORTED_MEDIA_TYPE,
+        Code::OtherCluster => StatusCode::MISDIRECTED_REQUEST,
         Code::Internal => StatusCode::INTERNAL_SERVER_ERROR,
         Code::BadPeer | Code::Other => StatusCode::BAD_GATEWAY,
         Code::NoQuorum

@@ -5,6 +5,9 @@ use axum::http::HeaderName;
 /// A mark on every response, so that a client can tell a node from another service at the same address.
 pub(crate) const API: HeaderName = HeaderName::from_static("kv-api");
 
+/// In a response, the cluster of the node. In a request, the only cluster that may carry it out.
+pub(crate) const CLUSTER: HeaderName = HeaderName::from_static("kv-cluster");
+
 /// The context that a read or write returns, for the next request.
 pub(crate) const CONTEXT: HeaderName = HeaderName::from_static("kv-context");
 

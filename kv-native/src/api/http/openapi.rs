@@ -37,8 +37,8 @@ pub(crate) use endpoints;
 /// The name of the security scheme for tokens.
 pub(crate) const BEARER: &str = "bearer";
 
-/// The header that is added to the description of every response, so that no annotation needs to list it.
-const ON_EVERY_RESPONSE: &str = "KV-Api";
+/// The headers that are added to the description of every response, so that no annotation needs to list them.
+const ON_EVERY_RESPONSE: [&str; 2] = ["KV-Api", "KV-Cluster"];
 
 /// The description of a response header.
 pub(super) struct ResponseHeader {
@@ -52,12 +52,13 @@ const fn header(name: &'static str, value_type: Type, meaning: &'static str) -> 
 }
 
 /// The headers that responses refer to by name.
-pub(super) const HEADERS: [ResponseHeader; 12] = [
+pub(super) const HEADERS: [ResponseHeader; 13] = [
     header("ETag", Type::String, "The revision of the value, in quotes."),
+    header("KV-Api", Type::Integer, "Always 1. It shows that the response is from a node."),
     header(
-        ON_EVERY_RESPONSE,
-        Type::Integer,
-        "Always 1. It shows that the response is from a node.",
+        "KV-Cluster",
+        Type::String,
+        "The cluster of the node. Nodes of other clusters refuse a request that has this header.",
     ),
     header(
         "KV-Concurrent-Delete",
@@ -230,9 +231,11 @@ fn complete_response(response: &mut Response, status: &str, error_schema: &str) 
         response.content.insert("application/json".into(), RefOr::T(content));
     }
 
-    // An annotation only names its headers. The header of every response is added in the same bare form, and the loop
+    // An annotation only names its headers. The headers of every response are added in the same bare form, and the loop
     // then gives each header its type and meaning.
-    response.headers.insert(ON_EVERY_RESPONSE.into(), RefOr::T(HeaderBuilder::new().build()));
+    for name in ON_EVERY_RESPONSE {
+        response.headers.insert(name.into(), RefOr::T(HeaderBuilder::new().build()));
+    }
     for ResponseHeader { name, value_type, meaning } in HEADERS {
         if let Some(header) = response.headers.get_mut(name) {
             let typed = HeaderBuilder::new().schema(Some(Object::with_type(value_type)));
