@@ -17,8 +17,11 @@ from ._strong import Strong
 class Client:
     """The connections to the nodes in a list such as `a:7101,b:7101`. An address with `https://` uses TLS.
 
-    `ca_file` has the only PEM certificates to trust, instead of the public authorities. `timeout` says for how long a
-    call tries again while the cluster is unavailable.
+    `ca_file` has the only PEM certificates to trust, instead of the public authorities. With it, the addresses of other
+    machines use TLS unless they say `http://`. Without it, a `token` goes to another machine only if the address has
+    `https://` or `http://`. `timeout` says for how long a call tries again while the cluster is unavailable.
+
+    The client stays with the first cluster that answers, and passes over the nodes of other clusters.
 
     Threads can share a client. A forked child and each copy, also a pickled one, open their own connections. A pickled
     client contains its token. Proxy variables such as `http_proxy` are ignored.

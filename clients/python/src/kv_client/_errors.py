@@ -59,8 +59,9 @@ _CODES: dict[type[Error], str] = {
         too_many_logins""",
     Conflict: """condition_failed too_many_siblings context_ahead session_expired already_acknowledged
         upgrade_incomplete future_revision lease_exists too_much_data""",
-    Unavailable: """no_quorum no_leader dependencies_missing moving not_member catching_up node_stopped
-        node_unreachable data_unreadable busy too_many_watches bad_peer body_timeout timeout interrupted""",
+    Unavailable: """no_quorum no_leader dependencies_missing moving not_member other_cluster catching_up
+        node_stopped node_unreachable data_unreadable busy too_many_watches bad_peer body_timeout timeout
+        interrupted""",
     Compacted: "compacted",
     DiskFull: "disk_full",
 }

@@ -8,16 +8,19 @@ A frozen node still accepts connections, and a write to it would have an unknown
 node to try, a node must pass a health check before it gets its first request, and whenever it is silent for long.
 """
 
+import ipaddress
 import re
 import ssl
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 from http import HTTPStatus
 from http.client import HTTPResponse
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from ._clock import now
+from ._cluster import CLUSTER_HEADER, OwnCluster
 from ._connections import Connections, Stream
 from ._errors import Compacted, Denied, Error, Invalid, T, Unavailable, lost, reported
 from ._wire import HEALTH_WAIT, Address, NoResponse, NotANode, NotSent, Patience, Request, Response
@@ -35,6 +38,9 @@ PAUSE_MAX = 0.5
 
 PORT_MAX = 65_535
 DEFAULT_PORTS = {"http": 80, "https": 443}
+
+# A whole response, or the beginning of a stream.
+_Answer = TypeVar("_Answer", bound=Response | HTTPResponse)
 
 
 class _Preferred(NamedTuple):
@@ -54,7 +60,10 @@ class Nodes:
             raise Invalid("a client needs the address of at least one node", "usage")
 
         self.timeout = timeout
-        self._urls = [_parse(address) for address in addresses]
+        self._urls = [
+            _parse(address, has_token=token is not None, has_authority=trusted_pem is not None) for address in addresses
+        ]
+        self._cluster = OwnCluster(self._urls)
         self.connections = Connections(self._urls, token, trusted_pem)
         self._preferred = _Preferred(0, is_healthy=False)
 
@@ -70,13 +79,24 @@ class Nodes:
         """Makes at most one attempt at each node."""
         if not request.outlives_client:
             self.connections.check_open()
-        return self._try_each(lambda url: self._send(url, request))
+        return self._try_nodes(lambda url: self._send(url, request))
 
     def stream(self, path: str, stream: Stream) -> HTTPResponse:
         """Opens the stream of a watch. A stream ends only after a failure, so the next request begins elsewhere."""
-        events = self._try_each(lambda url: self._open(url, Request("GET", path), stream))
+        events = self._try_nodes(lambda url: self._open(url, Request("GET", path), stream))
         self._preferred = _Preferred(self._preferred.position + 1, is_healthy=False)
         return events
+
+    def _try_nodes(self, attempt: Callable[[Address], T]) -> T:
+        """Makes a round over the nodes, and a second one if it shows that another cluster has replaced the own."""
+        before = self._cluster.id
+        try:
+            return self._try_each(attempt)
+        except Unavailable:
+            self._cluster.follow_replacement()
+            if before in (None, self._cluster.id):
+                raise
+        return self._try_each(attempt)
 
     def _try_each(self, attempt: Callable[[Address], T]) -> T:
         """Returns the first success. Raises at once after a failure that forbids trying another node."""
@@ -116,7 +136,7 @@ class Nodes:
         # A node gets only a part of the timeout, so that there is time left for others.
         wait = request.wait or max(self.timeout / 3, HEALTH_WAIT)
         patience = Patience(total=wait, is_answering=self._health_check(url))
-        response = _attempt(url, request, lambda: self.connections.exchange(url, request, patience))
+        response = self._in_cluster(url, request, lambda marked: self.connections.exchange(url, marked, patience))
         if response.status <= HTTPStatus.MULTIPLE_CHOICES:
             return response
 
@@ -128,10 +148,30 @@ class Nodes:
     def _open(self, url: Address, request: Request, stream: Stream) -> HTTPResponse:
         """Opens a stream at one node. A complete response instead of a stream is a refusal."""
         patience = Patience(silence=SILENCE_MAX, is_answering=self._health_check(url))
-        response = _attempt(url, request, lambda: self.connections.open(stream, url, request, patience))
+        response = self._in_cluster(url, request, lambda marked: self.connections.open(stream, url, marked, patience))
         if isinstance(response, Response):
             raise _failure_in(response, url, request)
         return response
+
+    def _in_cluster(self, url: Address, request: Request, send: Callable[[Request], _Answer]) -> _Answer:
+        """Sends a request that only the client's own cluster may carry out. Raises if another one answers."""
+        if own := self._cluster.id:
+            request = replace(request, headers={**request.headers, CLUSTER_HEADER: own})
+        try:
+            response = _attempt(url, request, lambda: send(request))
+        except Error:
+            self._cluster.note(url, None)
+            raise
+
+        named = response.headers.get(CLUSTER_HEADER)
+        if self._cluster.note(url, named):
+            return response
+
+        problem = f"{url} belongs to cluster {named}, but this client uses cluster {self._cluster.id}"
+        # The node had no reason to refuse a request that left before the client knew its cluster.
+        if request.is_write and response.status != HTTPStatus.MISDIRECTED_REQUEST:
+            raise lost(problem, is_write=True)
+        raise Unavailable(f"{problem}; nothing was changed. Use the addresses of one cluster only", "other_cluster")
 
     def _health_check(self, url: Address) -> Callable[[], bool] | None:
         """The check for a silent node. A node that seems frozen is left early only if there are others to try."""
@@ -203,8 +243,8 @@ def _failure_in(response: Response, url: Address, request: Request) -> Error:
         return lost(f"the response ({response.status}) of {url} is not from a node", request.is_write)
 
 
-def _parse(address: str) -> Address:
-    """Parses `HOST:PORT` or a URL. With a scheme, the port may be left out."""
+def _parse(address: str, *, has_token: bool, has_authority: bool) -> Address:
+    """Parses `HOST:PORT` or a URL, and decides whether it uses TLS. With a scheme, the port may be left out."""
     if not isinstance(address, str):
         raise TypeError(f"an address must be a str such as '127.0.0.1:7101', not {type(address).__name__}")
 
@@ -213,18 +253,35 @@ def _parse(address: str) -> Address:
     pattern = rf"(?:(?P<scheme>https?)://)?(?P<host>{name}|{ipv6})(?::(?P<port>\d{{1,5}}))?/?"
     parts = re.fullmatch(pattern, address.strip(), re.ASCII)
 
-    if parts:
-        port = int(parts["port"] or DEFAULT_PORTS.get(parts["scheme"], 0))
-        if 0 < port <= PORT_MAX:
-            return Address(host=parts["host"].strip("[]"), port=port, is_tls=parts["scheme"] == "https")
-    raise Invalid(f"{address!r} is not a valid address; write HOST:PORT, such as 127.0.0.1:7101", "usage")
+    port = int(parts["port"] or DEFAULT_PORTS.get(parts["scheme"], 0)) if parts else 0
+    if not parts or not 0 < port <= PORT_MAX:
+        raise Invalid(f"{address!r} is not a valid address; write HOST:PORT, such as 127.0.0.1:7101", "usage")
+
+    host = parts["host"].strip("[]")
+    if parts["scheme"] or _is_this_machine(host):
+        return Address(host, port, is_tls=parts["scheme"] == "https")
+
+    if has_token and not has_authority:
+        bare = f"{parts['host']}:{port}"
+        advice = f"Write https://{bare}, or http://{bare} if you trust the network"
+        raise Invalid(f"the token would travel in plain text to {bare}; nothing was sent. {advice}", "usage")
+    return Address(host, port, is_tls=has_authority)
+
+
+def _is_this_machine(host: str) -> bool:
+    """Names are not resolved, because the answer could change before the client connects."""
+    try:
+        ip = ipaddress.ip_address(host)
+    except ValueError:
+        return host.lower() == "localhost"
+    return ip.is_loopback or ip.is_unspecified
 
 
 def _not_sent(url: Address, error: NotSent) -> Error:
     """The error for a connection that could not be opened."""
     # The type must match exactly: other subclasses of `SSLError` only say that the connection has ended.
     if type(error.__cause__) in (ssl.SSLError, ssl.SSLCertVerificationError):
-        advice = "Give the certificate of its authority as ca_file, or use http:// if the node has no TLS"
+        advice = "Give the certificate of its authority as ca_file, or write http:// if the node has no TLS"
         return Denied(f"no trusted connection to {url}: {error}; nothing was sent. {advice}", "untrusted")
 
     message = f"{url} is not responding ({error}); nothing was sent"
