@@ -1,6 +1,6 @@
 //! Changed settings take effect in every API, or are refused.
 
-use kv_tests::{Cluster, Execute, NodeProcess, TIMEOUT, call_within};
+use kv_tests::{Cluster, Execute, NodeProcess, TIMEOUT, call_within, eventually, wait_until};
 use serde_json::{Value, json};
 
 /// The name of an API, and a function that writes this number of bytes through it. It returns whether the
@@ -175,4 +175,43 @@ fn lowering_a_limit_strands_nothing() {
     node.kv(&["backup", &own]).ok();
     node.kv(&["restore", &own]).says(2, "kv settings siblings_max 3");
     assert_eq!(node.get(cart).header("kv-siblings"), "3");
+}
+
+#[test]
+#[ignore = "slow"]
+fn quorums_follow_the_number_of_replicas_until_they_are_set() {
+    let mut cluster = Cluster::start(5);
+    let quorums = |node: &NodeProcess| {
+        let settings = node.get("/config").expect(200).json();
+        json!([settings["read_quorum"], settings["write_quorum"]])
+    };
+    for (replicas, majority) in [("1", 1), ("4", 3), ("5", 3)] {
+        cluster.nodes[0].kv(&["settings", "replicas", replicas]).ok();
+        assert_eq!(quorums(&cluster.nodes[0]), json!([majority, majority]));
+    }
+    cluster.wait_settled(5);
+
+    // Two nodes that have missed a write must not answer by themselves.
+    cluster.nodes[0].put("/v1/eventual/keys/cart?w=5", b"milk").expect(200);
+    cluster.nodes[3..].iter_mut().for_each(NodeProcess::kill);
+    cluster.nodes[0].store("/v1/eventual/keys/cart", b"eggs");
+    cluster.kill_all();
+    for node in &mut cluster.nodes[3..] {
+        node.start();
+    }
+    let read = || cluster.nodes[3].get("/v1/eventual/keys/cart");
+    wait_until("the node answers", read, |answer| answer.status != 0).expect(503);
+    cluster.nodes[0].start();
+    let answer = eventually("a read", || cluster.nodes[3].get("/v1/eventual/keys/cart").is(200));
+    assert_eq!(answer.text(), "eggs");
+
+    cluster.nodes[1].start();
+    cluster.nodes[2].start();
+    cluster.wait_settled(5);
+    cluster.nodes[0].kv(&["settings", "read_quorum", "3"]).ok();
+    cluster.nodes[0].kv(&["settings", "replicas", "3"]).ok();
+    assert_eq!(quorums(&cluster.nodes[0]), json!([3, 2]));
+
+    let lowered = cluster.nodes[0].kv(&["settings", "read_quorum", "1"]);
+    assert!(lowered.err.contains("may miss the latest write"), "{}", lowered.err);
 }

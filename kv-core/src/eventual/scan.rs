@@ -42,7 +42,7 @@ use crate::model::request::{Coverage, KEY_BYTES, ReplyLimit};
 use crate::model::ring::Ring;
 use crate::model::ring::layout::Layout;
 use crate::model::ring::quorums::{Need, Needs};
-use crate::model::settings::Setting;
+use crate::model::settings::{QuorumSize, Setting};
 use crate::model::time::{Micros, Mono, Wall};
 use crate::model::timers::earliest;
 use crate::model::version::{Clock, Object};
@@ -94,8 +94,8 @@ struct Scan {
     request: ScanRequest,
     /// R and W, as they were when the scan began. W matters only while a move reduces the number of replicas, because a
     /// read may then need more than R answers.
-    read_quorum: u64,
-    write_quorum: u64,
+    read_quorum: QuorumSize,
+    write_quorum: QuorumSize,
     deadline: Mono,
     /// Until when there is safely enough time left to repeat the scan from its start.
     repeatable_until: Mono,
@@ -541,7 +541,7 @@ impl Scans {
         let scan = Scan {
             origin: Origin::Client(id),
             read_quorum,
-            write_quorum: env.settings.get(Setting::WriteQuorum),
+            write_quorum: env.settings.quorum(Setting::WriteQuorum),
             deadline: env.now.mono + timeout,
             repeatable_until: env.now.mono + Micros(timeout.0 / REPEATABLE_TIME_DIVISOR),
             request,
@@ -565,7 +565,7 @@ impl Scans {
     }
 
     /// Checks a request, and returns its read quorum.
-    fn check_scan(&self, env: &Env<'_>, request: &ScanRequest) -> Result<u64, RequestError> {
+    fn check_scan(&self, env: &Env<'_>, request: &ScanRequest) -> Result<QuorumSize, RequestError> {
         if self.open.len() >= SCANS_MAX {
             return Err(RequestError::Busy);
         }
@@ -574,8 +574,9 @@ impl Scans {
             return Err(Invalid::PageLimit { limit, max: PAGE_RECORDS_MAX }.into());
         }
         match request.read_quorum {
-            None => Ok(env.settings.get(Setting::ReadQuorum)),
-            Some(nodes) => check_nodes(nodes.into(), QuorumOption::Read, env.layout.replicas),
+            None => Ok(env.settings.quorum(Setting::ReadQuorum)),
+            Some(nodes) => check_nodes(nodes.into(), QuorumOption::Read, env.layout.replicas)
+                .map(QuorumSize::Chosen),
         }
     }
 

@@ -105,7 +105,7 @@ pub struct Spec {
     pub name: &'static str,
     /// The values that the setting accepts.
     pub kind: Kind,
-    /// The value until somebody changes it.
+    /// The value until somebody changes it. For the [`QUORUMS`], it is the one with the default number of replicas.
     pub default: u64,
     /// The unit of the value; empty if there is none.
     pub unit: &'static str,
@@ -125,7 +125,8 @@ pub const TABLE: [Spec; 25] = [
         unit: "nodes",
         meaning: "N: how many nodes store each key of eventual and strong.",
         trade_off: "More copies survive more failures, but need more disk space and more messages \
-             per write. While N is being lowered, reads may need more than R replicas.",
+             per write. The quorums follow N unless they were set. While N is being lowered, \
+             requests may need more replicas than their quorums.",
     },
     Spec {
         setting: Setting::ReadQuorum,
@@ -133,7 +134,8 @@ pub const TABLE: [Spec; 25] = [
         kind: Kind::Number { min: 1, max: 9 },
         default: 2,
         unit: "nodes",
-        meaning: "R: how many replicas must answer a read of eventual; all, if there are fewer.",
+        meaning: "R: how many replicas must answer a read of eventual; all, if there are fewer. \
+             Until it is set, it is a majority of N.",
         trade_off: "If R + W > N, a read sees the latest acknowledged write. With a smaller R, \
              reads are faster and work with more nodes down.",
     },
@@ -144,7 +146,7 @@ pub const TABLE: [Spec; 25] = [
         default: 2,
         unit: "nodes",
         meaning: "W: how many replicas must have a write of eventual on disk before it is \
-             acknowledged; all, if there are fewer.",
+             acknowledged; all, if there are fewer. Until it is set, it is a majority of N.",
         trade_off: "With a larger W, fewer writes are lost when disks fail. With a smaller W, \
              writes are faster and work with more nodes down.",
     },
@@ -424,18 +426,47 @@ impl Setting {
     }
 }
 
+/// The size of a read or write quorum of `eventual`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum QuorumSize {
+    /// More than half of the replicas, however many those are. This holds until somebody chooses a number.
+    Majority,
+    /// This many nodes.
+    Chosen(u64),
+}
+
+impl QuorumSize {
+    /// The number of nodes, if a key has this many replicas.
+    #[must_use]
+    pub fn among(self, replicas: u64) -> u64 {
+        match self {
+            Self::Majority => replicas / 2 + 1,
+            Self::Chosen(nodes) => nodes,
+        }
+    }
+}
+
+/// The settings whose default is a [majority](QuorumSize::Majority).
+pub const QUORUMS: [Setting; 2] = [Setting::ReadQuorum, Setting::WriteQuorum];
+
 /// A consistent set of values for all settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// The value of each setting, at the index of its discriminant.
     values: [u64; TABLE.len()],
+    /// Whether somebody has chosen each value, at the same index.
+    is_chosen: [bool; TABLE.len()],
     /// How far the built-in limits are lowered.
     scale: Scale,
 }
 
 impl Default for Settings {
     fn default() -> Self {
-        Self { values: TABLE.map(|spec| spec.default), scale: Scale::Full }
+        Self {
+            values: TABLE.map(|spec| spec.default),
+            is_chosen: [false; TABLE.len()],
+            scale: Scale::Full,
+        }
     }
 }
 
@@ -448,6 +479,35 @@ impl Settings {
 
     fn set(&mut self, setting: Setting, value: u64) {
         self.values[setting as usize] = value;
+    }
+
+    /// The value that a setting has until somebody chooses one. That of a quorum depends on the number of replicas.
+    #[must_use]
+    pub fn default_of(&self, setting: Setting) -> u64 {
+        if QUORUMS.contains(&setting) {
+            QuorumSize::Majority.among(self.get(Setting::Replicas))
+        } else {
+            setting.spec().default
+        }
+    }
+
+    /// One of the [`QUORUMS`], for the rules that apply it to another number of replicas while data moves.
+    #[must_use]
+    pub fn quorum(&self, setting: Setting) -> QuorumSize {
+        if self.is_chosen[setting as usize] {
+            QuorumSize::Chosen(self.get(setting))
+        } else {
+            QuorumSize::Majority
+        }
+    }
+
+    /// Records a choice. The quorums that nobody has chosen follow the number of replicas.
+    fn choose(&mut self, setting: Setting, value: u64) {
+        self.set(setting, value);
+        self.is_chosen[setting as usize] = true;
+        for quorum in QUORUMS {
+            self.set(quorum, self.quorum(quorum).among(self.get(Setting::Replicas)));
+        }
     }
 
     /// Changes a value to the nearest one within bounds.
@@ -510,7 +570,7 @@ impl Settings {
         let mut changed = self.clone();
         for &(setting, value) in changes {
             setting.check(value)?;
-            changed.set(setting, value);
+            changed.choose(setting, value);
         }
         changed.check_combination()?;
         Ok(changed)
@@ -519,7 +579,7 @@ impl Settings {
     /// Checks the rules that involve more than one setting.
     fn check_combination(&self) -> Result<(), SettingError> {
         let replicas = self.get(Setting::Replicas);
-        for quorum in [Setting::ReadQuorum, Setting::WriteQuorum] {
+        for quorum in QUORUMS {
             let value = self.get(quorum);
             if value > replicas {
                 let replicas = replicas as u32;
@@ -630,9 +690,9 @@ impl SettingsDocument {
     pub fn values(&self, replicas: u64) -> Settings {
         let mut settings = Settings::default();
         for (&setting, choice) in &self.0 {
-            settings.set(setting, choice.value);
+            settings.choose(setting, choice.value);
         }
-        settings.set(Setting::Replicas, replicas);
+        settings.choose(Setting::Replicas, replicas);
 
         // Enforce the rules of `Settings::check_combination`.
         settings.clamp(Setting::ReadQuorum, 1, replicas);

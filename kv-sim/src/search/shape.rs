@@ -6,7 +6,7 @@
 
 use alloc::{vec, vec::Vec};
 
-use kv_core::model::settings::Setting;
+use kv_core::model::settings::{QUORUMS, Setting};
 use kv_core::model::time::{Micros, Mono};
 use kv_core::primitives::rng::{Ratio, Rng};
 
@@ -91,6 +91,11 @@ impl Shape {
         let mut settings = basic_settings(majority);
         if partitions == 8 {
             settings.extend(FAST_ELECTIONS);
+        }
+
+        // Most runs that change the number of replicas set no quorums, which must then follow that number.
+        if plan.moves && partitions != 16 {
+            settings.retain(|(setting, _)| !QUORUMS.contains(setting));
         }
 
         // Tables can only be damaged once enough was written to create them.

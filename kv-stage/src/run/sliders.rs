@@ -8,7 +8,7 @@
 //! The *reader* is the person who uses the page. A node is *awake* if it runs, and is neither frozen nor halted.
 
 use kv_core::model::Keyspace;
-use kv_core::model::settings::{Setting, Settings};
+use kv_core::model::settings::{QUORUMS, Setting, Settings};
 use kv_core::primitives::rng::Ratio;
 use kv_sim::Action;
 
@@ -235,8 +235,8 @@ pub(super) fn changes(
 
     // The quorums and the threshold of version vectors must fit the new number of copies.
     if setting == Setting::Replicas {
-        for quorum in [Setting::ReadQuorum, Setting::WriteQuorum] {
-            if settings.get(quorum) > value {
+        for quorum in QUORUMS {
+            if settings.quorum(quorum).among(value) > value {
                 changes.push((quorum, value));
             }
         }

@@ -250,8 +250,8 @@ fn needs_of_partitions(
     is_for_writes: bool,
 ) -> BTreeMap<Vec<Need>, u64> {
     let topology = observed.topology;
-    let r = topology.setting(Setting::ReadQuorum);
-    let w = topology.setting(Setting::WriteQuorum);
+    let r = topology.quorum(Setting::ReadQuorum);
+    let w = topology.quorum(Setting::WriteQuorum);
     let is_sloppy = topology.setting(Setting::SloppyQuorum) != 0;
 
     let mut counts = BTreeMap::new();

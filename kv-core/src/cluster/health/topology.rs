@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::model::id::{NodeId, PartitionId};
 use crate::model::ring::layout::Layout;
 use crate::model::ring::quorums::CountedOwners;
-use crate::model::settings::{Setting, Settings, TABLE};
+use crate::model::settings::{QUORUMS, QuorumSize, Setting, Settings, TABLE};
 #[cfg(feature = "openapi")]
 use crate::model::status::schema_prelude::*;
 
@@ -37,7 +37,7 @@ pub struct Topology {
     pub old_owners: Vec<Vec<u16>>,
     /// While partitions move: the members whose answers count for a read of each.
     pub readers: Vec<Vec<u16>>,
-    // For example, while N goes from 5 to 3 with W = 2, a write may be on only two of the five old owners. A read must
+    // For example, while N goes from 5 to 3 with W set to 2, a write may be on only two of the five old owners. A read must
     // ask four of them to be sure to meet it.
     /// The most readers of any partition that must answer. That exceeds R while a move lowers N.
     #[serde(default)]
@@ -56,6 +56,9 @@ pub struct Topology {
     /// The value of each setting; 0 or 1 for a switch.
     #[cfg_attr(feature = "typescript", tsify(type = "Record<string, number>"))]
     pub settings: BTreeMap<String, u64>,
+    /// The names of the quorums that nobody has set, and that are a majority of the replicas.
+    #[serde(default)]
+    pub majorities: Vec<String>,
     /// Describes the moves and removals in progress, if there are any.
     pub progress: Option<String>,
 }
@@ -131,8 +134,8 @@ impl Topology {
             reserve: positions_of(&mut counted.reserve.iter()),
             replicas_before: counted.replicas_before,
         };
-        let read_quorum = settings.get(Setting::ReadQuorum);
-        let write_quorum = settings.get(Setting::WriteQuorum);
+        let read_quorum = settings.quorum(Setting::ReadQuorum);
+        let write_quorum = settings.quorum(Setting::WriteQuorum);
         let read_needs =
             counted.iter().map(|counted| counted.answers_of_readers(read_quorum, write_quorum));
 
@@ -166,7 +169,7 @@ impl Topology {
                 layout.old_owners(partition).unwrap_or_default()
             }),
             readers: each_partition_if_moving(&|partition| layout.readers(partition)),
-            read_need: read_needs.max().unwrap_or(read_quorum),
+            read_need: read_needs.max().unwrap_or_else(|| settings.get(Setting::ReadQuorum)),
             also_counted: counted.iter().map(also_counted).collect(),
             incomplete: (0..layout.ring.partitions())
                 .filter(|partition| layout.may_lack_keys(PartitionId(*partition)))
@@ -185,6 +188,11 @@ impl Topology {
             settings: TABLE
                 .iter()
                 .map(|spec| (spec.name.into(), settings.get(spec.setting)))
+                .collect(),
+            majorities: QUORUMS
+                .iter()
+                .filter(|quorum| settings.quorum(**quorum) == QuorumSize::Majority)
+                .map(|quorum| quorum.spec().name.into())
                 .collect(),
             progress: layout.progress().or_else(|| causal_progress(layout)),
         }
@@ -208,6 +216,15 @@ impl Topology {
     pub(super) fn setting(&self, setting: Setting) -> u64 {
         let spec = setting.spec();
         self.settings.get(spec.name).copied().unwrap_or(spec.default)
+    }
+
+    /// The size of a quorum, as in [`Settings::quorum`].
+    pub(super) fn quorum(&self, setting: Setting) -> QuorumSize {
+        if self.majorities.iter().any(|name| name == setting.spec().name) {
+            QuorumSize::Majority
+        } else {
+            QuorumSize::Chosen(self.setting(setting))
+        }
     }
 }
 

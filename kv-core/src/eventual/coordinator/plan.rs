@@ -22,7 +22,7 @@ use crate::model::id::{NodeId, PartitionId};
 use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::QuorumOptions;
 use crate::model::ring::quorums::CountedOwners;
-use crate::model::settings::{Setting, Settings};
+use crate::model::settings::{QuorumSize, Setting, Settings};
 use crate::model::time::Mono;
 use crate::requests::rules;
 
@@ -80,10 +80,15 @@ impl Plan {
     pub(super) fn options(&self, now: Mono) -> QuorumOptions {
         // The plan stores 0 for a PR or PW that the request has not set. In the options, that is `None`.
         let if_set = |number: u64| u32::try_from(number).ok().filter(|number| *number > 0);
+        // A number would lose what a majority means while N changes.
+        let if_chosen = |size: QuorumSize| match size {
+            QuorumSize::Majority => None,
+            QuorumSize::Chosen(nodes) => if_set(nodes),
+        };
         QuorumOptions {
             replicas: self.sizes.replicas,
-            read_quorum: if_set(self.sizes.read),
-            write_quorum: if_set(self.sizes.write),
+            read_quorum: if_chosen(self.sizes.read_rule),
+            write_quorum: if_chosen(self.sizes.write_rule),
             owner_reads: if_set(self.sizes.owner_reads),
             owner_writes: if_set(self.sizes.owner_writes),
             timeout: Some(self.deadline - now),
@@ -166,6 +171,10 @@ pub(super) struct QuorumSizes {
     /// W: how many nodes must confirm a write.
     pub(super) write: u64,
 
+    /// Where R and W come from. That matters for the old owners of a partition, while a move changes N.
+    pub(super) read_rule: QuorumSize,
+    pub(super) write_rule: QuorumSize,
+
     /// PR: how many of the answers to a read must come from owners, and not from stand-ins. 0 unless the request sets
     /// it.
     pub(super) owner_reads: u64,
@@ -188,17 +197,24 @@ impl QuorumSizes {
         };
 
         let or_setting = |option: Option<u32>, name, setting: Setting| match option {
-            Some(nodes) => check(nodes, name, replicas),
-            None => Ok(settings.get(setting).min(replicas)),
+            Some(nodes) => check(nodes, name, replicas).map(QuorumSize::Chosen),
+            None if settings.get(setting) > replicas => Ok(QuorumSize::Chosen(replicas)),
+            None => Ok(settings.quorum(setting)),
         };
         let or_zero = |option: Option<u32>, name| match option {
             Some(nodes) => check(nodes, name, replicas),
             None => Ok(0),
         };
+
+        let read_rule = or_setting(options.read_quorum, QuorumOption::Read, Setting::ReadQuorum)?;
+        let write_rule =
+            or_setting(options.write_quorum, QuorumOption::Write, Setting::WriteQuorum)?;
         Ok(Self {
             replicas: options.replicas,
-            read: or_setting(options.read_quorum, QuorumOption::Read, Setting::ReadQuorum)?,
-            write: or_setting(options.write_quorum, QuorumOption::Write, Setting::WriteQuorum)?,
+            read: read_rule.among(cluster_replicas),
+            write: write_rule.among(cluster_replicas),
+            read_rule,
+            write_rule,
             owner_reads: or_zero(options.owner_reads, QuorumOption::OwnerReads)?,
             owner_writes: or_zero(options.owner_writes, QuorumOption::OwnerWrites)?,
         })

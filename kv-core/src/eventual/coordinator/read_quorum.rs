@@ -113,7 +113,7 @@ impl Readers {
             quorum
         };
 
-        let needs = plan.counted_owners(env).for_read(sizes.read, sizes.write);
+        let needs = plan.counted_owners(env).for_read(sizes.read_rule, sizes.write_rule);
         let quorum = quorum_for(needs.of_readers);
         let other_owners = needs.of_others.map(quorum_for);
         Self { me, quorum, other_owners, asked_at: env.now.mono, ..Self::default() }

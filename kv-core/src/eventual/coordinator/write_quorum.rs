@@ -25,6 +25,7 @@ use crate::model::id::{Epoch, NodeId};
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::eventual::{EventualReply, Receipt};
+use crate::model::settings::QuorumSize;
 use crate::peers::View;
 use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::primitives::invariant;
@@ -307,13 +308,13 @@ fn required_quorums(env: &Env<'_>, plan: &Plan) -> Vec<Quorum> {
     let stand_ins = plan.stand_ins(env);
 
     // W nodes of each set must confirm, or their stand-ins.
-    let needs = plan.counted_owners(env).for_write(sizes.write);
+    let needs = plan.counted_owners(env).for_write(sizes.write_rule);
     let mut quorums: Vec<Quorum> =
         needs.each().map(|need| Quorum::new(need, stand_ins.clone())).collect();
 
     // If the request sets PW, that many of each set must confirm themselves.
     if sizes.owner_writes > 0 {
-        let needs = plan.counted_owners(env).for_write(sizes.owner_writes);
+        let needs = plan.counted_owners(env).for_write(QuorumSize::Chosen(sizes.owner_writes));
         quorums.extend(needs.each().map(|need| Quorum::new(need, StandIns::default())));
     }
     quorums

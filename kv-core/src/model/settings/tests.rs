@@ -78,3 +78,18 @@ fn the_latest_stamp_that_a_node_accepts_can_still_be_replaced() {
     here.choose(&[(Setting::ReadQuorum, 3)], Stamp::at(now), NodeId(1));
     assert_eq!(there.merge(&here, Wall(now.0 + 1_000)), [Setting::ReadQuorum]);
 }
+
+#[test]
+fn only_the_quorums_that_nobody_has_chosen_follow_the_number_of_replicas() {
+    let quorums = |settings: Settings| QUORUMS.map(|quorum| settings.get(quorum));
+    let mut document = SettingsDocument::default();
+    for (replicas, majority) in [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3), (9, 5)] {
+        let changed = Settings::default().with(&[(Setting::Replicas, replicas)]).unwrap();
+        assert_eq!(quorums(changed), [majority; 2]);
+        assert_eq!(quorums(document.values(replicas)), [majority; 2]);
+    }
+
+    document.choose(&[(Setting::ReadQuorum, 2)], Stamp(1), NodeId(1));
+    assert_eq!(quorums(document.values(7)), [2, 4]);
+    assert_eq!(quorums(document.values(3).with(&[(Setting::Replicas, 7)]).unwrap()), [2, 4]);
+}

@@ -319,8 +319,8 @@ fn can_do_without(env: &Env<'_>, missing: &BTreeSet<NodeId>) -> bool {
         return true;
     }
 
-    let write_quorum = env.settings.get(Setting::WriteQuorum) as usize;
-    let has_enough = |owners: &[NodeId]| {
+    let has_enough = |owners: &[NodeId], replicas: u64| {
+        let write_quorum = env.settings.quorum(Setting::WriteQuorum).among(replicas) as usize;
         let missing_owners = owners.iter().filter(|owner| missing.contains(owner)).count();
         // With 3 owners, 2 missing ones are too many if W is 1 or 2, and 3 if W is 3.
         let too_many = write_quorum.clamp(owners.len().div_ceil(2), owners.len());
@@ -328,8 +328,9 @@ fn can_do_without(env: &Env<'_>, missing: &BTreeSet<NodeId>) -> bool {
     };
 
     (0..env.layout.ring.partitions()).all(|partition| {
-        let CountedOwners { readers, others, .. } =
+        let CountedOwners { readers, others, replicas, replicas_before, .. } =
             env.layout.counted_owners(PartitionId(partition));
-        has_enough(&readers) && (others.is_empty() || has_enough(&others))
+        has_enough(&readers, replicas_before)
+            && (others.is_empty() || has_enough(&others, replicas))
     })
 }

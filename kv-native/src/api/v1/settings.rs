@@ -30,7 +30,7 @@ pub(super) async fn table(call: HttpCall) -> Answer<SettingsTable> {
             SettingRow {
                 name: spec.name.into(),
                 value: SettingValue::new(spec, view.settings.get(spec.setting)),
-                default: SettingValue::new(spec, spec.default),
+                default: SettingValue::new(spec, view.settings.default_of(spec.setting)),
                 min: SettingValue::new(spec, min),
                 max: SettingValue::new(spec, max),
                 unit: spec.unit.into(),

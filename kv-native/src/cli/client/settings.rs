@@ -5,11 +5,13 @@
 
 use kv_client::http::{Method, Request};
 use kv_core::model::error::Code;
+use kv_core::model::settings::Setting;
 use serde_json::{Map, Value, json};
 
 use super::args::TargetArgs;
 use super::members::await_completion;
 use crate::api::v1::bodies::settings::{SettingRow, SettingValue, SettingsTable};
+use crate::cli::output::warn;
 use crate::cli::table::Table;
 use crate::cli::{Exit, report};
 use crate::units;
@@ -29,6 +31,10 @@ pub(crate) fn settings(target: &TargetArgs, words: &[String]) -> Result<(), Exit
             None => client.fetch(&Request::get(SETTINGS_PATH))?,
         };
 
+        if changes.is_some() {
+            warn_of_stale_reads(&shown.settings, words);
+        }
+
         // The node always sends all settings. Only those that the user has named are printed.
         shown.settings.retain(|row| words.is_empty() || words.contains(&row.name));
         match (&shown.settings[..], words) {
@@ -40,6 +46,27 @@ pub(crate) fn settings(target: &TargetArgs, words: &[String]) -> Result<(), Exit
             (rows, _) => report(&shown, &table(rows).to_string()),
         }
     })
+}
+
+/// Says so if the settings that the user has named leave quorums that need not overlap.
+fn warn_of_stale_reads(rows: &[SettingRow], words: &[String]) {
+    let involved = [Setting::Replicas, Setting::ReadQuorum, Setting::WriteQuorum];
+    let names = involved.map(|setting| setting.spec().name);
+    if !words.iter().any(|word| names.contains(&word.as_str())) {
+        return;
+    }
+
+    let number = |name| match rows.iter().find(|row| row.name == name)?.value {
+        SettingValue::Number(number) => Some(number),
+        SettingValue::Switch(_) => None,
+    };
+    if let [Some(replicas), Some(read), Some(write)] = names.map(number)
+        && read.saturating_add(write) <= replicas
+    {
+        warn(&format!(
+            "read_quorum {read} and write_quorum {write} do not exceed the {replicas} replicas, so a read of eventual may miss the latest write. If you do not want that, raise one of them"
+        ));
+    }
 }
 
 /// Turns pairs of a name and a value into a JSON object. Checking the names and ranges is left to the node.
