@@ -89,7 +89,7 @@ use crate::model::ring::layout::{Layout, voters_among};
 use crate::model::ring::sharding::{ContextKey, ShardingChange};
 use crate::model::ring::spread;
 use crate::model::time::{Micros, Mono, Now};
-use crate::model::timers::Timer;
+use crate::model::timers::{Timer, earliest};
 use crate::primitives::invariant;
 
 /// How often proposals, reports and requests to join are repeated until they succeed.
@@ -175,6 +175,11 @@ impl Cluster {
         let partitions = layout.as_ref().map_or(boot.partitions, |layout| layout.ring.partitions());
         let is_member =
             layout.as_ref().is_some_and(|layout| layout.is_member(me.node, me.incarnation));
+        let mut joining = joining::Joining::new(now.mono, &boot.founding, entropy);
+        if layout.is_some() {
+            joining.on_joined();
+        }
+
         Self {
             pending: pending::PendingChanges::new(me.node),
             me,
@@ -185,7 +190,7 @@ impl Cluster {
             layout,
             is_member,
             layout_at: LogPosition::START,
-            joining: joining::Joining::new(now.mono, &boot.founding, entropy),
+            joining,
             namesakes: namesakes::Namesakes::default(),
             linked: BTreeMap::new(),
             reports: reports::Reports::new(now.mono),
@@ -247,6 +252,7 @@ impl Cluster {
     /// Records that a link has gone down.
     pub fn remove_link(&mut self, peer: NodeId) {
         self.linked.remove(&peer);
+        self.joining.listening.forget_caller(peer);
     }
 }
 
@@ -255,7 +261,7 @@ impl Cluster {
     /// When [`Self::on_timer`] is due.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
-        self.retry_timer.deadline()
+        earliest(self.retry_timer.deadline(), self.joining.listening.next_deadline())
     }
 
     /// Repeats what has not succeeded yet, and gives up on changes that took too long.
@@ -269,7 +275,9 @@ impl Cluster {
         replicas: u64,
         out: &mut Outbox,
     ) -> Option<Adoption> {
-        if !self.retry_timer.take_due(now.mono) {
+        let has_listened = self.joining.listening.on_timer(now.mono);
+        let is_retry_due = self.retry_timer.take_due(now.mono);
+        if !has_listened && !is_retry_due {
             return None;
         }
 
@@ -565,6 +573,7 @@ impl Cluster {
             self.send_to_members(&layout, enters_cluster, out);
         }
 
+        self.release_claimants(&layout, out);
         self.set_layout(layout);
         if enters_cluster {
             // If this node has just founded the cluster, it invites the linked nodes that have none.
@@ -612,6 +621,7 @@ impl Cluster {
             self.pending.refuse_impossible_auth_changes(layout, self.layout_at, out);
         }
         self.repeat_merge(now, out);
+        self.ask_to_return(out);
         self.update_own_entry(out);
 
         for command in self.pending.commands(self.layout.as_ref()) {
@@ -634,6 +644,7 @@ impl Cluster {
                 layout.moving.is_some()
                     || layout.leaving().next().is_some()
                     || self.joining.is_merging()
+                    || self.wants_to_return()
                     || !self.pending.is_empty()
                     || self.reports.has_settled_shards()
                     || self.has_outdated_entry(layout)

@@ -63,8 +63,11 @@ pub struct Boot {
 /// cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Founding {
-    /// Found a cluster with this node as its only member.
+    /// Found a cluster with this node as its only member, at once.
     Alone,
+    /// Like [`Self::Alone`], but first listen for a moment. If a cluster that counts this node as a member links to it
+    /// meanwhile, join that one. So a first node that has lost its disk can be started as before.
+    First,
     /// Ask every linked node to be admitted to its cluster.
     Join,
     /// Found a cluster together with the listed nodes. One of them founds it once a majority has no data

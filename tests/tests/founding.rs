@@ -40,6 +40,88 @@ fn a_listed_node_with_an_empty_disk_waits_for_the_others() {
     assert_eq!(cluster.nodes[0].get("/items/k").expect(200).json()["value"], "v");
 }
 
+/// A first node without a list, and two that have joined it. The cluster has a lock that ann holds.
+fn joined_cluster_with_a_lock() -> Cluster {
+    let mut cluster = Cluster::start_separately(1);
+    cluster.join();
+    cluster.join();
+    cluster.wait_settled(3);
+    take_lock(&cluster.nodes[0], "ann").expect(200);
+    cluster
+}
+
+fn take_lock(node: &NodeProcess, holder: &str) -> Answer {
+    node.call("PUT", "/v1/strong/keys/lock", &[("If-None-Match", "*")], holder.as_bytes())
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_first_node_with_an_empty_disk_rejoins_the_running_members() {
+    let mut cluster = joined_cluster_with_a_lock();
+    cluster.nodes[0].kill();
+    fs::remove_dir_all(&cluster.nodes[0].data).unwrap();
+    cluster.nodes[0].start();
+    eventually("the lock is refused", || {
+        let answer = take_lock(&cluster.nodes[0], "bob");
+        assert_ne!(answer.status, 200, "the lock has two holders");
+        answer.is(412)
+    });
+    cluster.wait_settled(3);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_first_node_that_started_empty_and_alone_rejoins_when_the_members_return() {
+    let mut cluster = joined_cluster_with_a_lock();
+    cluster.kill_all();
+    fs::remove_dir_all(&cluster.nodes[0].data).unwrap();
+    cluster.nodes[0].start().wait_ready();
+    cluster.nodes[1].start();
+    cluster.nodes[2].start();
+    cluster.wait_settled(3);
+    eventually("the lock is refused", || take_lock(&cluster.nodes[0], "bob").is(412));
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_second_cluster_with_keys_serves_nothing_once_the_members_return() {
+    let mut cluster = joined_cluster_with_a_lock();
+    cluster.kill_all();
+    fs::remove_dir_all(&cluster.nodes[0].data).unwrap();
+    cluster.nodes[0].start().wait_ready();
+    cluster.nodes[0].store("/v1/strong/keys/other", b"v");
+    cluster.nodes[1].start();
+    cluster.nodes[2].start();
+    eventually("the node stops serving", || cluster.nodes[0].get("/ready").is(503));
+    take_lock(&cluster.nodes[0], "bob").says(503, "second cluster");
+
+    cluster.nodes[0].kill();
+    cluster.nodes[0].start();
+    first_answer(|| take_lock(&cluster.nodes[0], "bob")).says(503, "second cluster");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_lost_member_that_returns_does_not_stop_the_restored_cluster() {
+    let mut cluster = joined_cluster_with_a_lock();
+    let backup = cluster.folder.path().join("backup").display().to_string();
+    cluster.nodes[0].kv(&["backup", &backup]).ok();
+    cluster.kill_all();
+    fs::remove_dir_all(&cluster.nodes[0].data).unwrap();
+    cluster.nodes[0].add_arguments(&["--restore", &backup]).start().wait_ready();
+
+    cluster.nodes[1].start().wait_for_log("belongs to another cluster");
+    eventually("the old member knows", || {
+        let ready = cluster.nodes[1].get("/ready").text();
+        if ready.contains("two clusters") { Ok(()) } else { Err(ready) }
+    });
+    take_lock(&cluster.nodes[0], "bob").expect(412);
+
+    // With the next one, the old cluster has a majority, and could give the lock to somebody else.
+    cluster.nodes[2].start();
+    eventually("the restored node stops serving", || take_lock(&cluster.nodes[0], "bob").is(503));
+}
+
 #[test]
 #[ignore = "slow"]
 fn the_first_request_succeeds_after_a_start_and_a_restart() {

@@ -1,8 +1,9 @@
 //! Decides which node founds the cluster, when several nodes are started with the same list of founders.
 //!
 //! A node that wants to found begins a numbered *round*, and sends `Found` to the others. Each may answer `Promised`.
-//! With the promises of a majority, the node founds the cluster, and the others join it. [`second_cluster`] notices a
-//! cluster that was founded by mistake, and [`waiting`] explains what a node without a cluster waits for.
+//! With the promises of a majority, the node founds the cluster, and the others join it. Before that, it is
+//! [`listening`] for an earlier cluster, as is a node without a list. [`second_cluster`] notices a cluster that was
+//! founded by mistake all the same, and [`waiting`] explains what a node without a cluster waits for.
 //!
 //! Silence never means that there is no cluster. A listed node founds one only when a majority of the
 //! list, itself included, has no data and has promised to let it. A promise is durable before it is
@@ -24,6 +25,7 @@
 //! its last layout, and waits until its cluster admits it again. Such a *renewed node* proves that there is a cluster,
 //! so nobody who has heard from it founds one.
 
+mod listening;
 mod second_cluster;
 mod waiting;
 
@@ -31,6 +33,7 @@ use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+pub(super) use self::listening::Listening;
 use super::{Adoption, Cluster, RETRY_INTERVAL};
 use crate::format::keys::PROMISE;
 use crate::format::node::Promise;
@@ -94,8 +97,10 @@ pub(super) struct Ballot {
     /// Whether this process has seen a majority of the list without data. A new node takes this as a sign that its
     /// cluster has only just been founded, and so may be a second one.
     saw_empty_majority: bool,
-    /// A node that is in an older cluster. If there is one, this node's cluster was founded by mistake.
-    node_of_older_cluster: Option<NodeId>,
+    /// The nodes that are in an older cluster. If there is one, this node's cluster was founded by mistake.
+    in_older_cluster: BTreeSet<NodeId>,
+    /// Whether this node was alone and empty when it heard of the older cluster, and so loses nothing by joining that.
+    may_return: bool,
     /// The renewed node with the latest layout, among those that have sent theirs.
     latest_renewed: Option<RenewedNode>,
     /// The last explanation of what this node waits for, so that it is recorded only once.
@@ -106,7 +111,7 @@ impl Ballot {
     pub(super) fn new(founding: &Founding, entropy: u64) -> Self {
         let names: &[String] = match founding {
             Founding::Listed { nodes } => nodes,
-            Founding::Alone | Founding::Join | Founding::Rejoin => &[],
+            Founding::Alone | Founding::First | Founding::Join | Founding::Rejoin => &[],
         };
         let nodes = names
             .iter()
@@ -163,10 +168,44 @@ impl Ballot {
     }
 }
 
-// Asking for promises.
+// Deciding to found a cluster.
 impl Cluster {
-    /// Continues the founding of the listed cluster. Returns whether this node founds it now.
-    pub(super) fn seek_promises(&mut self, now: Mono, out: &mut Outbox) -> bool {
+    /// Makes a node that has just started listen this long for an earlier cluster, if it may found one or is alone.
+    pub fn listen_at_start(&mut self, now: Mono, wait: Micros) {
+        let must_listen = match &self.layout {
+            Some(layout) => layout.members.len() == 1,
+            None => matches!(self.joining.founding, Founding::First | Founding::Listed { .. }),
+        };
+        if must_listen {
+            self.joining.listening = Listening::begin(now, wait);
+        }
+    }
+
+    /// Whether requests must wait, because an older cluster may yet turn out to have this node.
+    #[must_use]
+    pub fn holds_up_requests(&self) -> bool {
+        self.is_member && !self.joining.listening.is_over()
+    }
+
+    /// Takes the next step towards founding a cluster. Returns whether this node founds it now.
+    pub(super) fn seek_to_found(&mut self, now: Mono, out: &mut Outbox) -> bool {
+        // Promises are collected while the node listens, so that the two waits do not add up.
+        let may_found = self.means_to_be_alone() || self.seek_promises(now, out);
+        may_found && self.joining.listening.is_over()
+    }
+
+    /// Whether this node was told of no others, and has not heard that any expect it. Such a node asks nobody to admit
+    /// it: a linked node may merely have been given its address.
+    pub(super) fn means_to_be_alone(&self) -> bool {
+        match self.joining.founding {
+            Founding::Alone => true,
+            Founding::First => !self.knows_cluster() && self.joining.ballot.promise.is_none(),
+            Founding::Join | Founding::Listed { .. } | Founding::Rejoin => false,
+        }
+    }
+
+    /// Continues the founding of the listed cluster. Returns whether a majority has left it to this node.
+    fn seek_promises(&mut self, now: Mono, out: &mut Outbox) -> bool {
         let me = self.me.node;
         let without_cluster = self.listed_without_cluster();
         let knows_cluster = self.knows_cluster();
@@ -230,7 +269,7 @@ impl Cluster {
     pub(super) fn update_promise_for(&mut self, layout: &Layout, enters_cluster: bool) {
         self.joining.ballot.promise = self.promise_in(layout, enters_cluster);
         if enters_cluster {
-            self.joining.ballot.node_of_older_cluster = None;
+            self.joining.ballot.in_older_cluster.clear();
         }
     }
 
@@ -289,7 +328,7 @@ impl Cluster {
     /// Handles a new link of a node without a cluster. Asks the peer to admit this node if it may have a cluster, and
     /// lets the first listed node begin founding as soon as it reaches a majority.
     pub fn on_link_up(&mut self, now: Mono, peer: NodeId, out: &mut Outbox) {
-        if self.layout.is_some() {
+        if self.layout.is_some() || self.means_to_be_alone() {
             return;
         }
 

@@ -15,7 +15,7 @@ mod merging;
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 
-use super::founding::Ballot;
+use super::founding::{Ballot, Listening};
 use super::{Adoption, Cluster, change};
 use crate::format::backup::Description;
 use crate::io::Founding;
@@ -23,12 +23,13 @@ use crate::io::outbox::Outbox;
 use crate::model::auth::Auth;
 use crate::model::error::{Conflict, JoinConflict, RequestError};
 use crate::model::event::EventKind;
-use crate::model::id::{ClusterId, Epoch, Generation, NodeId};
+use crate::model::id::{ClusterId, Epoch, Era, Generation, NodeId};
 use crate::model::message::Hello;
 use crate::model::message::cluster::{ClusterMessage, ClusterSize};
 use crate::model::ring::layout::{Layout, Member};
 use crate::model::ring::sharding::ShardingChange;
 use crate::model::time::{Mono, Now};
+use crate::peers::links::LINKED_WITHIN;
 
 /// What a node needs from its backup to found a cluster like the saved one.
 #[derive(Clone, Debug)]
@@ -49,7 +50,7 @@ struct Merge {
 #[derive(Clone, Debug)]
 pub(super) struct Joining {
     /// How this node finds its cluster: by founding one, alone or with listed nodes, or by joining one.
-    founding: Founding,
+    pub(super) founding: Founding,
     /// Present if the node's store was loaded from a backup.
     restored: Option<Restored>,
     /// The last layout that the node knew, if its folder was renewed.
@@ -62,6 +63,8 @@ pub(super) struct Joining {
     pub(super) is_unreached: bool,
     /// The progress in founding a cluster together with listed nodes.
     pub(super) ballot: Ballot,
+    /// The wait for the members of an earlier cluster, after the start.
+    pub(super) listening: Listening,
     /// Present while this node tries to leave its cluster of one for another cluster.
     merging: Option<Merge>,
     /// The last refusal, so that a repeated one is recorded only once.
@@ -70,6 +73,11 @@ pub(super) struct Joining {
 
 impl Joining {
     pub(super) fn new(started_at: Mono, founding: &Founding, entropy: u64) -> Self {
+        let listening = if *founding == Founding::First {
+            Listening::begin(started_at, LINKED_WITHIN)
+        } else {
+            Listening::default()
+        };
         Self {
             founding: founding.clone(),
             restored: None,
@@ -78,6 +86,7 @@ impl Joining {
             known_member: None,
             is_unreached: false,
             ballot: Ballot::new(founding, entropy),
+            listening,
             merging: None,
             refusal: None,
         }
@@ -94,6 +103,7 @@ impl Joining {
 
     pub(super) fn on_joined(&mut self) {
         self.former_layout = None;
+        self.listening = Listening::default();
         self.merging = None;
         self.refusal = None;
     }
@@ -130,6 +140,7 @@ impl Cluster {
         self.partitions = description.partitions;
         self.shards = description.shards;
         self.joining.founding = Founding::Alone;
+        self.joining.listening = Listening::default();
         self.joining.restored =
             Some(Restored { auth: Arc::new(description.auth.clone()), has_causal_keys });
     }
@@ -149,15 +160,15 @@ impl Cluster {
             return None; // It was removed from its cluster. An operator decides what happens to its data.
         }
 
-        // One of several listed nodes may found the cluster only once the others have promised to leave that to it.
-        let may_found =
-            self.joining.founding == Founding::Alone || self.seek_promises(now.mono, out);
-        if may_found {
+        if self.seek_to_found(now.mono, out) {
             let layout = self.first_layout(entropy, replicas);
             out.event(EventKind::Founded(layout.cluster));
             return Some(Adoption::entering_cluster(layout));
         }
 
+        if self.means_to_be_alone() {
+            return None; // It is still listening.
+        }
         for &node in self.linked.keys() {
             self.ask_to_join(node, out);
         }
@@ -182,6 +193,8 @@ impl Cluster {
         layout.causal.context_key = self.context_key.clone();
 
         if let Some(restored) = &self.joining.restored {
+            // A restore is a recovery: an operator has chosen this cluster, in place of what is left of another.
+            layout.eras.push(Era(layout.epoch.0));
             layout.auth = Arc::clone(&restored.auth);
             if restored.has_causal_keys {
                 // The writes of `causal` are grouped into *generations*, and new replicas copy those of all ended ones.

@@ -21,8 +21,10 @@ use crate::storage::disk::Disk;
 
 impl Node {
     /// Says how long running members need to link to this node, including those that its folder does not know. After
-    /// a restart, it waits that long for a proof that the folder is outdated. Call this before the first input.
+    /// a restart, it waits that long for a proof that the folder is outdated. With an empty folder, it waits that long
+    /// before it founds a cluster together with listed nodes, or as the first. Call this before the first input.
     pub fn expect_links_within(&mut self, now: Now, wait: Micros) {
+        self.cluster.listen_at_start(now.mono, wait);
         self.with_folder_checks(now, |folder_checks, env| folder_checks.wait_at_start(env, wait));
     }
 

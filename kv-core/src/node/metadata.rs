@@ -274,6 +274,7 @@ pub(super) fn begin(env: &Env<'_>, layout: &Layout, entropy: u64, batch: &mut Ba
     let opened = if is_founder {
         let founding_entry = EntryId { term: FOUNDING_TERM, index: FOUNDED_AT };
         Opened::starting_after(METADATA, me, founding_entry, Membership::of([me]), log_end)
+            .in_era(layout.era())
     } else {
         empty_replica(me, layout, log_end)
     };

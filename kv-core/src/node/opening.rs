@@ -81,7 +81,7 @@ fn may_others_have_data(boot: &Boot, disk: &dyn Disk) -> bool {
     let layout_has_others = layout.is_some_and(|layout| layout.members.len() > 1);
     // The last readable layout may be from before the others joined, so the options of this start count too.
     let options_name_others = match &boot.founding {
-        Founding::Alone => false,
+        Founding::Alone | Founding::First => false,
         Founding::Join | Founding::Rejoin => true,
         Founding::Listed { nodes } => nodes.len() > 1,
     };

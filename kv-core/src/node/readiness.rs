@@ -47,7 +47,7 @@ pub enum NotReady {
     Disconnected { reached: usize, members: usize },
     #[error("this node reaches too few members, and links are refused: {reason}")]
     Refused { reason: Box<str> },
-    #[error("the listed nodes are in two clusters; keep all data folders, and see kv status")]
+    #[error("the nodes are in two clusters; keep all data folders, and see kv status")]
     TwoClusters,
     #[error(
         "this node has lost data, and does not have its copies and votes back yet; if this lasts, see kv status"

@@ -73,7 +73,9 @@ impl Node {
             // These three callbacks let `Requests` consult other parts of the node without knowing them. They say
             // whether a request must wait for the checks of data folders, why it must be refused, and which keys must
             // be in memory before it begins.
-            awaits_folders: &|request| folder_checks.holds_up(request),
+            awaits_folders: &|request| {
+                folder_checks.holds_up(request) || cluster.holds_up_requests()
+            },
             refusal: &|request| inputs::reason_to_refuse(request, cluster, replica_checks),
             lookups: &|work| {
                 cluster

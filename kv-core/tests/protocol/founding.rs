@@ -74,6 +74,69 @@ fn a_wiped_founder_waits_for_the_others_and_rejoins() {
     assert_eq!(values(&net.ask(0, get("k"))), ["v"]);
 }
 
+/// Three members with one key, whose first node has lost its disk and is down. It has no list, and nobody to join.
+fn emptied_first_node() -> Net {
+    let mut net = Net::cluster(3);
+    net.write(0, put("k", "v"));
+    net.wipe(0);
+    net.boot(0).founding = Founding::First;
+    net
+}
+
+#[test]
+fn a_first_node_founds_its_cluster_within_a_second_if_nobody_calls() {
+    let mut net = Net::new();
+    let n1 = net.add(Founding::First);
+    let n2 = net.join(500);
+    assert_eq!(clusters(&net).len(), 0);
+    net.run(400);
+    assert_eq!(net.layout(n2).map(|layout| layout.founder), Some(id(n1)));
+}
+
+#[test]
+fn a_first_node_does_not_join_a_cluster_that_merely_has_its_address() {
+    let mut net = Net::cluster(2);
+    let newcomer = net.add(Founding::First);
+    net.link_all();
+    net.run(10_000);
+    assert_eq!(clusters(&net).len(), 2);
+    net.write(newcomer, put("k", "v"));
+}
+
+#[test]
+fn an_emptied_first_node_rejoins_the_members_that_call_it() {
+    let mut net = emptied_first_node();
+    net.start_linked(0);
+    for _ in 0..50 {
+        assert_eq!(clusters(&net).len(), 1);
+        net.run(100);
+    }
+    assert_eq!(values(&net.ask(0, get("k"))), ["v"]);
+}
+
+#[test]
+fn a_second_cluster_of_one_empty_node_rejoins_when_the_members_return() {
+    let mut net = emptied_first_node();
+    net.start(0);
+    net.run(60_000);
+    assert_eq!(clusters(&net).len(), 2);
+    assert_united(&mut net, 5_000);
+    assert_eq!(values(&net.ask(0, get("k"))), ["v"]);
+}
+
+#[test]
+fn a_second_cluster_with_keys_keeps_them_and_serves_none() {
+    let mut net = emptied_first_node();
+    net.start(0);
+    net.run(1_000);
+    net.write(0, put("k", "other"));
+    net.link_all();
+    net.run(60_000);
+    assert!(refusal(&mut net, 0).contains("second cluster"));
+    assert!(net.object(0, b"k").is_some());
+    assert_eq!(values(&net.ask(1, get("k"))), ["v"]);
+}
+
 #[test]
 fn a_wiped_majority_founds_no_cluster_beside_a_member_that_is_silent_after_its_hello() {
     let mut net = three_listed();

@@ -10,9 +10,11 @@
 //! To *found* a cluster is to create one. Founding by mistake would put an empty cluster beside the real one, so this
 //! module also decides whether the node may do that.
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use kv_core::io::{Boot, Founding};
+use kv_core::model::time::Micros;
 use kv_core::node::{Node, OpenError, check_release};
 use kv_core::peers::links::LINKED_WITHIN;
 use tracing::info;
@@ -22,6 +24,10 @@ use super::{Exit, outdated_restart};
 use crate::server::clock::SystemClock;
 use crate::server::config::NodeConfig;
 use crate::server::disk::{FileDisk, FolderError, OutdatedFiles};
+use crate::server::secure::is_local_name;
+
+/// A machine that was off has refused no dial, so the next attempt may be the system's own, up to two seconds later.
+const LINKED_ACROSS_MACHINES_WITHIN: Micros = Micros(LINKED_WITHIN.0 + 2_000_000);
 
 /// All that a thread needs to open a node.
 pub(super) struct Opening {
@@ -89,11 +95,13 @@ impl Opening {
         } else if self.only_joins || other_restorer.is_some() {
             // While a restorer loads the backup, the other listed nodes must not found an empty cluster.
             self.boot.founding = Founding::Join;
+        } else if self.knows_no_other_node() {
+            self.boot.founding = Founding::First;
         }
 
         let mut node = self.open_node(clock, &mut disk)?;
-        // Other members may know that this folder is outdated, so the node gives them time to connect and say so.
-        node.expect_links_within(clock.now(), LINKED_WITHIN);
+        // Other members may know that this folder is outdated or was lost, so the node gives them time to say so.
+        node.expect_links_within(clock.now(), self.time_for_calls(&node));
 
         if let Some(copy) = copy_from_renewal
             && !is_member(&node)
@@ -106,6 +114,26 @@ impl Opening {
             prepare_to_join_restorer(&node, &restorer, &restore)?;
         }
         Ok((node, disk))
+    }
+
+    fn knows_no_other_node(&self) -> bool {
+        match &self.boot.founding {
+            Founding::Alone | Founding::First => true,
+            Founding::Listed { nodes } => nodes.len() == 1,
+            Founding::Join | Founding::Rejoin => false,
+        }
+    }
+
+    /// How long the members of the node's cluster may need to dial it, if it has one.
+    fn time_for_calls(&self, node: &Node) -> Micros {
+        let has_nobody_to_ask = self.boot.founding == Founding::First && !is_member(node);
+        let is_for_other_machines =
+            self.boot.access.has_secret && !is_on_loopback(&self.boot.address);
+        if has_nobody_to_ask && is_for_other_machines {
+            LINKED_ACROSS_MACHINES_WITHIN
+        } else {
+            LINKED_WITHIN
+        }
     }
 
     fn open_folder(&self) -> Result<FileDisk, Exit> {
@@ -164,6 +192,13 @@ impl Opening {
 /// Whether the node's folder belongs to a cluster. Only then does the node have a layout, the description of a cluster.
 fn is_member(node: &Node) -> bool {
     node.layout().is_some()
+}
+
+fn is_on_loopback(address: &str) -> bool {
+    match address.parse::<SocketAddr>() {
+        Ok(address) => address.ip().is_loopback(),
+        Err(_) => address.rsplit_once(':').is_some_and(|(host, _)| is_local_name(host)),
+    }
 }
 
 /// Does this node's part of a restore that another node carries out.

@@ -19,6 +19,7 @@ mod catch_up;
 mod cleanup;
 mod cluster;
 mod copies;
+mod emptied_founder;
 mod folder_backup;
 mod healthy;
 mod keyspace;
@@ -148,6 +149,8 @@ pub const DRILLS: &[Drill] = &[
     drill("repair", "two histories", repair::two_histories),
     drill("repair", "two recoveries", repair::two_recoveries),
     drill("repair", "second cluster", repair::second_cluster),
+    drill("repair", "emptied founder", emptied_founder::among_members),
+    drill("repair", "emptied founder alone", emptied_founder::before_members),
     drill("agreement", "wrong replica", agreement::wrong_replica),
     drill("agreement", "wrong layout", agreement::wrong_layout),
     drill("agreement", "no majority agrees", agreement::no_majority),

@@ -19,7 +19,7 @@ use kv_core::model::ring::Placement;
 use kv_core::model::ring::sharding::ContextKey;
 use kv_core::model::time::{Micros, Now};
 use kv_core::node::{Node, OpenError};
-use kv_core::peers::links::AddressCheck;
+use kv_core::peers::links::{AddressCheck, LINKED_WITHIN};
 use kv_core::primitives::rng::Rng;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Job, StoreOptions};
@@ -44,6 +44,8 @@ pub(crate) struct Machine {
     /// The node's regular check of whether other members answer at their addresses. It is `None` except in *drills*,
     /// the runs that stage one incident.
     pub(crate) address_check: Option<AddressCheck>,
+    /// Whether the node is told of no others at its next start, like the first node of a cluster that others join.
+    pub(crate) starts_as_first: bool,
     /// The zone and the weight of the node.
     pub(crate) placement: Placement,
     /// How far the node's built-in limits are lowered.
@@ -106,6 +108,7 @@ impl Machine {
             has_firewall: false,
             is_killed: false,
             address_check: None,
+            starts_as_first: false,
             placement: Placement::default(),
             scale: Scale::Full,
             storage: StoreOptions::SIMULATED,
@@ -151,7 +154,13 @@ impl Machine {
 
         let was_renewed = self.outdated_copy.is_some();
         // After a renewal, the node does not found a cluster. It waits to join one.
-        let founding = if was_renewed { Founding::Rejoin } else { Founding::Listed { nodes } };
+        let founding = if was_renewed {
+            Founding::Rejoin
+        } else if self.starts_as_first {
+            Founding::First
+        } else {
+            Founding::Listed { nodes }
+        };
         let boot = Boot {
             name: self.name.clone(),
             address: self.address.clone(),
@@ -170,7 +179,12 @@ impl Machine {
         let opened = Node::open(boot, now, &mut self.disk);
         let is_outdated = matches!(opened, Err(OpenError::Outdated(_)));
         self.state = match opened {
-            Ok(node) => State::Running(Box::new(node)),
+            Ok(mut node) => {
+                if self.starts_as_first {
+                    node.expect_links_within(now, LINKED_WITHIN);
+                }
+                State::Running(Box::new(node))
+            }
             Err(error) => State::Failed(error.to_string()),
         };
         is_outdated

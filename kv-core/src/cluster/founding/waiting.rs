@@ -79,6 +79,11 @@ impl Cluster {
             nodes.map(|node| self.name_of(node)).collect::<Vec<_>>().join(", ")
         };
 
+        if self.means_to_be_alone() {
+            return String::from(
+                "it is about to found one, unless the members of an earlier cluster call it first",
+            );
+        }
         if ballot.nodes.is_empty() && self.linked.is_empty() {
             return String::from(
                 "it is waiting for the nodes given by --join or --cluster, none of which can be \

@@ -28,6 +28,7 @@ impl Cluster {
         their_size: ClusterSize,
         out: &mut Outbox,
     ) {
+        self.joining.listening.forget_caller(from);
         let own_size = self.size();
         if let Some(conflict) = self.reason_to_decline(own_size, their_cluster, their_size) {
             let reason = RequestError::from(conflict);
@@ -39,6 +40,9 @@ impl Cluster {
             .is_some_and(|their_cluster| self.yields_to(own_size, their_cluster, their_size))
         {
             self.joining.merging = Some(Merge { via: from, until: now.mono + CHANGE_TIMEOUT });
+            if self.layout.is_none() {
+                self.joining.known_member = Some(from);
+            }
             self.ask_to_join(from, out);
             self.update_retry_timer(now.mono);
         } else {

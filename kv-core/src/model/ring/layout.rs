@@ -95,6 +95,7 @@ pub struct Layout {
     /// The formats and commands that members may use.
     pub version: ClusterVersion,
     /// The eras of the metadata group, one for each recovery, oldest first. The era before any recovery is not listed.
+    /// A cluster that is restored from a backup begins with one.
     pub eras: Vec<Era>,
     /// Whether the metadata group was recovered, and its leader has yet to recover the shards that need it.
     pub recovers_shards: bool,

@@ -124,7 +124,7 @@ impl NodeConfig {
                 let listed_members = members.filter(|member| nodes.contains(&member.name)).count();
                 if listed_members >= nodes.len().min(2) { None } else { Some("--cluster") }
             }
-            Founding::Alone | Founding::Rejoin => None,
+            Founding::Alone | Founding::First | Founding::Rejoin => None,
         }
     }
 }

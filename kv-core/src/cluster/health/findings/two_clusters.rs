@@ -1,7 +1,7 @@
 //! The findings about nodes that should be in this cluster, but have another one, or another history of it.
 //!
-//! A second cluster is founded if most nodes lose their disks while the others are down. A *stray* node has the same
-//! cluster but another history, for example because it has run on a copy of a data folder.
+//! A second cluster is founded if the first node or most listed ones lose their disks while the others are down. A
+//! *stray* node has the same cluster but another history, for example because it has run on a copy of a data folder.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
