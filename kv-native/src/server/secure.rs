@@ -216,7 +216,7 @@ async fn keep_reloading<T>(
     deprecated,
     reason = "the provider with post-quantum key exchange takes minutes to build; this is the one place to change"
 )]
-fn provider() -> Arc<CryptoProvider> {
+pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
