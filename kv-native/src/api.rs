@@ -178,9 +178,10 @@ fn check_handshake(request: &Request, dialect: &Dialect) -> Result<(), Failure> 
 async fn accept_link(
     app: App,
     ConnectInfo(from): ConnectInfo<Peer>,
+    headers: HeaderMap,
     upgrade: WebSocketUpgrade,
 ) -> Response {
-    app.transport.accept(from, upgrade)
+    app.transport.accept(from, &headers, upgrade)
 }
 
 async fn unknown_path(method: Method, uri: Uri, headers: HeaderMap) -> Response {

@@ -1,5 +1,6 @@
 //! Access to a node by other programs, other machines, and other users of the same machine.
 
+mod checksums;
 #[cfg(target_os = "linux")]
 mod recipes;
 mod text_files;

@@ -29,8 +29,8 @@ pub(crate) use kv_core::peers::links::PART_BYTES;
 /// The most messages in one frame.
 pub(crate) const FRAME_MESSAGES_MAX: usize = 64;
 
-/// The largest WebSocket frame, in bytes: a part, and the byte that marks it as one. The first message on a link, in
-/// which a node introduces itself, must fit as well.
+/// The largest frame without its checksum, in bytes: a part, and the byte that marks it as one. The first message on
+/// a link, in which a node introduces itself, must fit as well.
 pub(crate) const FRAME_BYTES_MAX: usize = PART_BYTES + 1;
 
 /// The signs of life on a connection.

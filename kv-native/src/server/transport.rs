@@ -9,12 +9,14 @@
 //! protocol, its connection is closed. That is counted and logged, and has no other effect.
 //!
 //! If the cluster has a secret, a link is a TLS connection on which both sides have proved that they know
-//! it ([`super::secure`]). It ends when the secret that the peer used is no longer accepted.
+//! it ([`super::secure`]). It ends when the secret that the peer used is no longer accepted. Without a secret, frames
+//! have [`checksums`].
 //!
 //! A link has three queues: for urgent frames, for bulk frames in order, and for large frames whose order does not
 //! matter. Long frames travel in [parts](fragmentation), so frames from the other queues can overtake them.
 
 mod accept;
+mod checksums;
 mod dial;
 mod fragmentation;
 mod handshake;
@@ -50,7 +52,7 @@ use tracing::{debug, warn};
 use super::driver::{Arrival, Connection, Control, Ending, Handle, Outlet};
 use super::mutex::lock;
 use super::secure::{Key, Security};
-use crate::server::link::{FRAME_MESSAGES_MAX, Signs, weight_of};
+use crate::server::link::{FRAME_BYTES_MAX, FRAME_MESSAGES_MAX, Signs, weight_of};
 
 /// How many bytes are read from a link at a time. The buffer is cleared before each read, so it is only as
 /// large as most frames need.
@@ -59,6 +61,9 @@ const READ_BYTES: usize = 16 << 10;
 /// How many bytes are gathered for one write. The buffer is small because gathered bytes have left the link's queues:
 /// an urgent frame cannot overtake them, and they no longer count as waiting.
 const WRITE_BYTES: usize = 32 << 10;
+
+/// The largest frame that a socket accepts, in bytes.
+const SOCKET_FRAME_BYTES_MAX: usize = FRAME_BYTES_MAX + checksums::CHECKSUM_BYTES;
 
 /// The most bytes of messages that may wait for the node, however large the memory budget is.
 const ROOM_BYTES_MAX: u64 = 256 << 20;
@@ -101,7 +106,7 @@ pub(crate) struct AuthenticatedPeer {
 pub(crate) struct Counters {
     /// Connections that became links.
     pub(crate) links: AtomicU64,
-    /// Connections that were closed because the peer violated the protocol.
+    /// Connections that were closed because the peer violated the protocol, or a frame was damaged.
     pub(crate) protocol_errors: AtomicU64,
     pub(crate) dials_failed: AtomicU64,
 }
@@ -148,6 +153,8 @@ enum ConnectionError {
     SecretRetired,
     /// The peer is this node itself.
     Myself,
+    /// A frame has a wrong checksum.
+    Damaged,
     /// The peer violated the protocol.
     Protocol(String),
 }
@@ -391,7 +398,7 @@ impl Transport {
             ConnectionError::SecretRetired | ConnectionError::Silent(_) => {
                 warn!(who, "connection closed: {error}")
             }
-            ConnectionError::Protocol(_) => {
+            ConnectionError::Protocol(_) | ConnectionError::Damaged => {
                 self.counters.protocol_errors.fetch_add(1, Ordering::Relaxed);
                 warn!(who, "connection closed: {error}");
             }
@@ -532,11 +539,6 @@ async fn next_binary(
     }
 }
 
-/// The frame for a pong with this payload. Its number is 0 if it answers no ping of this node.
-fn pong(payload: &[u8]) -> ReceivedFrame {
-    ReceivedFrame::Pong(payload.try_into().map_or(0, u64::from_be_bytes))
-}
-
 /// Tells apart lost connections and violations of the protocol.
 fn error_of(error: &tungstenite::Error) -> ConnectionError {
     use tungstenite::error::ProtocolError::ResetWithoutClosingHandshake;
@@ -566,6 +568,9 @@ impl fmt::Display for ConnectionError {
             Self::Silent(span) => write!(
                 f,
                 "nothing has arrived for {span}; if the link does not return, check the network and that node"
+            ),
+            Self::Damaged => f.write_str(
+                "a frame was damaged on its way, and has been dropped; if this happens again, check the network between the two nodes",
             ),
             Self::Myself => f.write_str("this node dialled itself"),
             Self::Protocol(reason) => write!(

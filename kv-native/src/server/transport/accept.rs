@@ -7,30 +7,44 @@
 use std::future::ready;
 
 use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade};
+use axum::http::HeaderMap;
 use axum::response::Response;
-use bytes::Bytes;
 use futures_util::{SinkExt, StreamExt};
 use kv_core::peers::links::CloseReason;
 use tokio_tungstenite::tungstenite;
 
-use super::{ConnectionError, READ_BYTES, ReceivedFrame, SentFrame, Transport, Trust};
+use super::checksums::{Checksums, ping_payload, pong};
+use super::{
+    ConnectionError, READ_BYTES, ReceivedFrame, SOCKET_FRAME_BYTES_MAX, SentFrame, Transport, Trust,
+};
 use crate::server::connections::Peer;
-use crate::server::link::FRAME_BYTES_MAX;
 use crate::server::secure::Channel;
 
 impl Transport {
-    /// Accepts a connection from another node.
-    pub(crate) fn accept(self, from: Peer, upgrade: WebSocketUpgrade) -> Response {
-        upgrade
-            .max_message_size(FRAME_BYTES_MAX)
-            .max_frame_size(FRAME_BYTES_MAX)
+    /// Accepts a connection from another node, whose handshake has these headers.
+    pub(crate) fn accept(
+        self,
+        from: Peer,
+        headers: &HeaderMap,
+        upgrade: WebSocketUpgrade,
+    ) -> Response {
+        let checksums = Checksums::announced_in(headers);
+        let has_checksums = checksums.are_agreed();
+        let mut response = upgrade
+            .max_message_size(SOCKET_FRAME_BYTES_MAX)
+            .max_frame_size(SOCKET_FRAME_BYTES_MAX)
             .write_buffer_size(super::WRITE_BYTES)
             .read_buffer_size(READ_BYTES)
-            .on_upgrade(move |socket| async move { self.serve(from, socket).await })
+            .on_upgrade(move |socket| async move { self.serve(from, socket, checksums).await });
+
+        if has_checksums {
+            Checksums::announce(response.headers_mut());
+        }
+        response
     }
 
     /// Exchanges hellos, and runs the link if the driver keeps it.
-    async fn serve(&self, from: Peer, socket: WebSocket) {
+    async fn serve(&self, from: Peer, socket: WebSocket, checksums: Checksums) {
         let who = from.address.to_string();
         let trust = match from.connection.channel() {
             Channel::Link(key) => Trust::Secret(key.clone()),
@@ -38,10 +52,13 @@ impl Transport {
         };
 
         let (sink, stream) = socket.split();
-        let mut stream = stream.map(|message| message.map(frame_of).map_err(error_of));
+        let mut sent = checksums.clone();
+        let mut received = checksums;
+        let mut stream =
+            stream.map(move |message| received.verify(frame_of(message.map_err(error_of)?)));
         let mut sink = sink
             .sink_map_err(|error| error.to_string())
-            .with(|out| ready(Ok::<_, String>(message_of(out))));
+            .with(move |out| ready(Ok::<_, String>(message_of(sent.append(out)))));
 
         let (greeting, handshake_lock) =
             match self.greeter.greet_back(&who, &mut sink, &mut stream).await {
@@ -70,7 +87,7 @@ impl Transport {
 fn message_of(out: SentFrame) -> Message {
     match out {
         SentFrame::Binary(bytes) => Message::Binary(bytes),
-        SentFrame::Ping(number) => Message::Ping(Bytes::copy_from_slice(&number.to_be_bytes())),
+        SentFrame::Ping(number) => Message::Ping(ping_payload(number)),
         SentFrame::Close(reason) => {
             Message::Close(Some(CloseFrame { code: reason as u16, reason: reason.text().into() }))
         }
@@ -81,7 +98,7 @@ fn frame_of(message: Message) -> ReceivedFrame {
     match message {
         Message::Binary(bytes) => ReceivedFrame::Binary(bytes),
         Message::Ping(_) => ReceivedFrame::Ping,
-        Message::Pong(payload) => super::pong(&payload),
+        Message::Pong(payload) => pong(&payload),
         Message::Text(_) => ReceivedFrame::Text,
         Message::Close(frame) => {
             ReceivedFrame::Close(frame.and_then(|frame| CloseReason::of_code(frame.code)))

@@ -16,7 +16,7 @@ use std::{fmt, io};
 
 use bytes::Bytes;
 use futures_util::stream::FuturesUnordered;
-use futures_util::{FutureExt, SinkExt, StreamExt};
+use futures_util::{FutureExt, Sink, SinkExt, Stream, StreamExt};
 use kv_core::model::id::{NodeId, Replica};
 use kv_core::model::message::Hello;
 use kv_core::peers::links::{self, AddressCheck, CloseReason, DialOutcome, Dialler, Peers};
@@ -25,6 +25,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, sleep_until, timeout};
 use tokio_rustls::TlsConnector;
+use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::error::ProtocolError;
 use tokio_tungstenite::tungstenite::http::StatusCode;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
@@ -33,11 +34,14 @@ use tokio_tungstenite::tungstenite::{self, Message};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 use tracing::{debug, info, warn};
 
+use super::checksums::{Checksums, ping_payload, pong};
 use super::handshake::{WHO, receive};
-use super::{ConnectionError, READ_BYTES, ReceivedFrame, SentFrame, Transport, Trust};
+use super::{
+    ConnectionError, READ_BYTES, ReceivedFrame, SOCKET_FRAME_BYTES_MAX, SentFrame, Transport, Trust,
+};
 use crate::server::clock::{SystemClock, duration};
 use crate::server::driver::Control;
-use crate::server::link::{FRAME_BYTES_MAX, LINK, ReadMarker, tune};
+use crate::server::link::{LINK, ReadMarker, tune};
 use crate::server::mutex::lock;
 use crate::server::names::look_up;
 use crate::server::secure::{Key, tls_error};
@@ -118,7 +122,7 @@ impl Transport {
                 "{address} did not answer within {DIAL_WAIT:?}"
             )));
         };
-        let (socket, key) = connected?;
+        let socket = connected?;
 
         // Two nodes may dial each other at once. The one with the smaller id then runs the two handshakes one after the
         // other: it holds this lock until the driver has decided about the connection. The other node takes no lock,
@@ -145,13 +149,8 @@ impl Transport {
         }
 
         // A proof of the secret replaces the weaker reason for trust that the caller gave.
-        let trust = key.map_or(trust, Trust::Secret);
-        let (sink, stream) = socket.split();
-        let mut stream =
-            stream.map(|message| message.map(frame_of).map_err(|error| super::error_of(&error)));
-        let mut sink = sink
-            .sink_map_err(|error| error.to_string())
-            .with(|out| ready(Ok::<_, String>(message_of(out))));
+        let trust = socket.key.clone().map_or(trust, Trust::Secret);
+        let (mut sink, mut stream) = socket.into_frames();
         let greeting = match self.greeter.greet(address, &mut sink, &mut stream).await {
             Ok(greeting) => greeting,
             Err(ConnectionError::Myself) => return Err(DialError::Myself),
@@ -180,27 +179,25 @@ impl Transport {
     pub(super) async fn who_is_at(&self, address: &str) -> Option<Replica> {
         let socket_addresses = look_up(address).await.ok()?;
         let asking = async {
-            let (mut socket, _) =
+            let socket =
                 self.connect(address, &socket_addresses, DIAL_WAIT, Arc::default()).await.ok()?;
+            let (mut sink, mut stream) = socket.into_frames();
             // Sent in place of a hello, `WHO` asks the peer only to introduce itself.
-            socket.send(Message::Binary(Bytes::from_static(WHO))).await.ok()?;
-            let mut stream = socket
-                .map(|message| message.map(frame_of).map_err(|error| super::error_of(&error)));
+            sink.send(SentFrame::Binary(Bytes::from_static(WHO))).await.ok()?;
             let greeting = receive(&mut stream).await.ok()?;
             Some(greeting.hello.replica())
         };
         timeout(DIAL_WAIT, asking).await.ok()?
     }
 
-    /// Opens a WebSocket connection to an address, which was looked up as `socket_addresses`. If the cluster has a
-    /// secret, also returns the key that the peer has authenticated with.
+    /// Opens a WebSocket connection to an address, which was looked up as `socket_addresses`.
     async fn connect(
         &self,
         address: &str,
         socket_addresses: &[SocketAddr],
         tcp_wait: Duration,
         has_read: Arc<AtomicBool>,
-    ) -> Result<(WebSocketStream<Box<dyn ByteStream>>, Option<Key>), DialError> {
+    ) -> Result<DialledSocket, DialError> {
         if self.handle.status().requires_tokens() && self.security.key_ring().is_none() {
             return Err(DialError::Refused(
                 "this cluster has users, so its nodes need the cluster secret; start this node with --secret-file".into(),
@@ -215,13 +212,24 @@ impl Transport {
         let (stream, key) = self.authenticate(address, ReadMarker { stream, has_read }).await?;
 
         let config = WebSocketConfig::default()
-            .max_message_size(Some(FRAME_BYTES_MAX))
-            .max_frame_size(Some(FRAME_BYTES_MAX))
+            .max_message_size(Some(SOCKET_FRAME_BYTES_MAX))
+            .max_frame_size(Some(SOCKET_FRAME_BYTES_MAX))
             .write_buffer_size(super::WRITE_BYTES)
             .read_buffer_size(READ_BYTES);
-        let url = format!("ws://{address}{LINK}");
-        match client_async_with_config(url, stream, Some(config)).await {
-            Ok((socket, _response)) => Ok((socket, key)),
+        let mut request = format!("ws://{address}{LINK}")
+            .into_client_request()
+            .map_err(|error| upgrade_error(address, error))?;
+        // TLS notices changed bytes by itself.
+        if key.is_none() {
+            Checksums::announce(request.headers_mut());
+        }
+
+        match client_async_with_config(request, stream, Some(config)).await {
+            Ok((socket, response)) => Ok(DialledSocket {
+                socket,
+                key,
+                checksums: Checksums::announced_in(response.headers()),
+            }),
             Err(error) => Err(upgrade_error(address, error)),
         }
     }
@@ -265,6 +273,37 @@ impl Transport {
     }
 }
 
+/// A WebSocket that this node has opened.
+struct DialledSocket {
+    socket: WebSocketStream<Box<dyn ByteStream>>,
+    /// The key that the peer has authenticated with, if the cluster has a secret.
+    key: Option<Key>,
+    checksums: Checksums,
+}
+
+impl DialledSocket {
+    /// The two directions of the socket, in the frames of the transport.
+    fn into_frames(
+        self,
+    ) -> (
+        impl Sink<SentFrame, Error = String> + Unpin,
+        impl Stream<Item = Result<ReceivedFrame, ConnectionError>> + Unpin,
+    ) {
+        let (sink, stream) = self.socket.split();
+        let mut sent = self.checksums.clone();
+        let mut received = self.checksums;
+
+        let sink = sink
+            .sink_map_err(|error| error.to_string())
+            .with(move |out| ready(Ok::<_, String>(message_of(sent.append(out)))));
+        let stream = stream.map(move |message| {
+            let message = message.map_err(|error| super::error_of(&error))?;
+            received.verify(frame_of(message))
+        });
+        (sink, stream)
+    }
+}
+
 /// A byte stream, with or without TLS.
 trait ByteStream: AsyncRead + AsyncWrite + Unpin + Send {}
 
@@ -293,7 +332,7 @@ fn upgrade_error(address: &str, error: tungstenite::Error) -> DialError {
         }
         tungstenite::Error::Http(answer) if answer.status() == StatusCode::FORBIDDEN => {
             DialError::Refused(format!(
-                "{address} refuses links without the cluster secret; start both nodes with the same --secret-file"
+                "{address} refuses links without the cluster secret; start both nodes with the same --secret-file, or add this machine to the other's --plain-links-from"
             ))
         }
         tungstenite::Error::Http(answer) if answer.status() == StatusCode::SERVICE_UNAVAILABLE => {
@@ -421,7 +460,7 @@ pub(crate) async fn keep_checking_addresses(transport: Transport) {
 fn message_of(out: SentFrame) -> Message {
     match out {
         SentFrame::Binary(bytes) => Message::Binary(bytes),
-        SentFrame::Ping(number) => Message::Ping(Bytes::copy_from_slice(&number.to_be_bytes())),
+        SentFrame::Ping(number) => Message::Ping(ping_payload(number)),
         SentFrame::Close(reason) => Message::Close(Some(CloseFrame {
             code: CloseCode::from(reason as u16),
             reason: reason.text().into(),
@@ -436,7 +475,7 @@ fn frame_of(message: Message) -> ReceivedFrame {
         Message::Close(frame) => {
             ReceivedFrame::Close(frame.and_then(|frame| CloseReason::of_code(frame.code.into())))
         }
-        Message::Pong(payload) => super::pong(&payload),
+        Message::Pong(payload) => pong(&payload),
         Message::Ping(_) | Message::Frame(_) => ReceivedFrame::Ping,
     }
 }
