@@ -90,7 +90,7 @@ def start_load(release):
     release.admin("auth", "role", "load", "--write", "strong/load/", "--write", "eventual/load/")
     release.admin("auth", "user", "app", "--role", "app", "--role", "load")
     variables = {"KV_ADDR": "https://kv:7101", "KV_CA_FILE": "/mnt/ca.crt", "KV_TOKEN_FILE": "/mnt/token"}
-    sources = [{"secret": {"name": "app"}}, {"secret": {"name": "kv-tls", "items": [{"key": "ca.crt", "path": "ca.crt"}]}}]
+    sources = [{"secret": {"name": "app"}}, {"secret": {"name": "kv-ca"}}]
     container = {
         "name": "load",
         "image": release.image,

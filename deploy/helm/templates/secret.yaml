@@ -35,6 +35,14 @@ data:
   tls.crt: {{ b64enc $node.Cert }}
   tls.key: {{ b64enc $node.Key }}
 ---
+# For applications, which must not get the key of the nodes.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ .Release.Name }}-ca
+data:
+  ca.crt: {{ get $authority "tls.crt" }}
+---
 apiVersion: v1
 kind: Secret
 type: kubernetes.io/tls
