@@ -1,13 +1,16 @@
 # An image for one node. To build and run it:
 #
 #   docker build -t kv .
-#   docker run -v kv-data:/data -p 127.0.0.1:7101:7101 kv --name a
+#   docker run -v kv-data:/data -p 127.0.0.1:7101:7101 -e KV_PLAIN_HTTP_FROM=private kv --name a
+#
+# Without that variable, the node serves only programs in its container. Requests to a published port arrive from a
+# private address, so the variable lets in everybody who reaches the port. That is why it is published on 127.0.0.1.
 #
 # It also runs the other commands, as in `docker run kv status`. compose.yaml starts a cluster of three nodes.
 #
 # For the page and three nodes in one container:
 #
-#   docker run --rm -p 127.0.0.1:7700-7701:7700-7701 -p 127.0.0.1:7101-7103:7101-7103 kv play
+#   docker run --rm -p 127.0.0.1:7700-7701:7700-7701 -p 127.0.0.1:7101-7103:7101-7103 -e KV_PLAIN_HTTP_FROM=private kv play
 
 FROM rust:1.95-slim-bookworm AS build
 # Node.js and npm, which build the page.
@@ -44,10 +47,6 @@ COPY deploy/entrypoint.sh /usr/local/bin/kv-entrypoint
 USER 10001:10001
 ENV KV_LISTEN=0.0.0.0:7101
 ENV KV_DATA=/data
-# Requests to a published port arrive from a private address of the container's network, so the node must
-# accept these. Publish the port only on 127.0.0.1, as above: anyone who reaches it can read and change
-# everything.
-ENV KV_PLAIN_HTTP_FROM=private
 ENV KV_PLAY_ALL_ADDRESSES=true
 ENV KV_PLAY_DATA=/data/play
 VOLUME ["/data"]

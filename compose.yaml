@@ -4,6 +4,9 @@
 # that has lost its volume waits for the others. The first start creates the cluster secret, which protects
 # the links between the nodes.
 #
+# KV_PLAIN_HTTP_FROM lets in the other containers and the published ports, without a token. So these ports are
+# published only on 127.0.0.1.
+#
 # Other containers reach a node by the name of its service, or by that of its container, such as kv-a-1.
 #
 # `docker compose --profile proxy up --build` also starts a proxy in front of the nodes, at
@@ -28,19 +31,19 @@ services:
   a:
     <<: *node
     command: ["--name", "a", "--listen", "0.0.0.0:7101", "--advertise", "a:7101", "--cluster", "a@a:7101,b@b:7101,c@c:7101", "--secret-file", "/secret/cluster"]
-    environment: { KV_ALLOW_HOST: "${COMPOSE_PROJECT_NAME}-a-1" }
+    environment: { KV_PLAIN_HTTP_FROM: private, KV_ALLOW_HOST: "${COMPOSE_PROJECT_NAME}-a-1" }
     ports: ["127.0.0.1:7101:7101"]
     volumes: ["a-data:/data", "secret:/secret:ro"]
   b:
     <<: *node
     command: ["--name", "b", "--listen", "0.0.0.0:7101", "--advertise", "b:7101", "--cluster", "a@a:7101,b@b:7101,c@c:7101", "--secret-file", "/secret/cluster"]
-    environment: { KV_ALLOW_HOST: "${COMPOSE_PROJECT_NAME}-b-1" }
+    environment: { KV_PLAIN_HTTP_FROM: private, KV_ALLOW_HOST: "${COMPOSE_PROJECT_NAME}-b-1" }
     ports: ["127.0.0.1:7102:7101"]
     volumes: ["b-data:/data", "secret:/secret:ro"]
   c:
     <<: *node
     command: ["--name", "c", "--listen", "0.0.0.0:7101", "--advertise", "c:7101", "--cluster", "a@a:7101,b@b:7101,c@c:7101", "--secret-file", "/secret/cluster"]
-    environment: { KV_ALLOW_HOST: "${COMPOSE_PROJECT_NAME}-c-1" }
+    environment: { KV_PLAIN_HTTP_FROM: private, KV_ALLOW_HOST: "${COMPOSE_PROJECT_NAME}-c-1" }
     ports: ["127.0.0.1:7103:7101"]
     volumes: ["c-data:/data", "secret:/secret:ro"]
   proxy:
@@ -49,6 +52,7 @@ services:
     profiles: ["proxy"]
     restart: unless-stopped
     command: ["proxy", "--listen", "0.0.0.0:8080", "--allow-host", "proxy,${COMPOSE_PROJECT_NAME}-proxy-1", "a:7101", "b:7101", "c:7101"]
+    environment: { KV_PLAIN_HTTP_FROM: private }
     ports: ["127.0.0.1:8080:8080"]
     healthcheck:
       # The check of the image is for nodes.
@@ -58,6 +62,7 @@ services:
     image: kv
     profiles: ["page"]
     command: ["play"]
+    environment: { KV_PLAIN_HTTP_FROM: private }
     ports: ["127.0.0.1:7700-7701:7700-7701"]
 
 volumes:

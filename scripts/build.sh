@@ -17,17 +17,21 @@ if "$engine" network inspect kv-causal >/dev/null 2>&1; then
     exit 1
 fi
 
+subnet=10.10.0.0/16
 hosts='2 3 4 5 6 7'
 view=
 for host in $hosts; do view=${view:+$view,}10.10.0.$host:8080; done
 
 "$engine" build --tag kv-causal "$(dirname "$0")/.."
-"$engine" network create --subnet 10.10.0.0/16 kv-causal >/dev/null
+"$engine" network create --subnet $subnet kv-causal >/dev/null
 for host in $hosts; do
+    # A node trusts only the addresses in VIEW. Requests to a published port arrive from another private address, which
+    # depends on the engine, and nodes that are added later are elsewhere in the subnet.
     # The health check of the image asks the node at KV_ADDR.
     "$engine" run --detach --name "kv-causal-$host" --network kv-causal --ip "10.10.0.$host" \
         --publish "127.0.0.1:808$host:8080" \
         --env "SOCKET_ADDRESS=10.10.0.$host:8080" --env "VIEW=$view" --env SHARD_COUNT=2 \
+        --env KV_PLAIN_HTTP_FROM=private --env KV_PLAIN_LINKS_FROM=$subnet \
         --env KV_LISTEN=0.0.0.0:8080,0.0.0.0:8082 --env KV_ADDR=127.0.0.1:8080 \
         kv-causal >/dev/null
 done

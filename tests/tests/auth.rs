@@ -1,5 +1,6 @@
 //! Clusters with users, roles and tokens.
 
+mod before_enabling;
 mod current;
 mod etcd;
 mod leases;
@@ -147,6 +148,20 @@ fn a_node_with_a_password_file_warns_when_it_requires_tokens_again() {
 #[test]
 fn each_operation_is_allowed_only_for_the_listed_users() {
     let secured = SecuredCluster::new(1);
+    let users = ["anybody", "nothing", "view", "reader", "writer", "ann"];
+    let table = allowed_users(&secured, &users);
+
+    let log = secured.cluster.nodes[0].log();
+    assert!(log.contains("requested by ann") && !log.contains("requested by view"));
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/auth/operations.txt");
+    if std::env::var_os("UPDATE").is_some() {
+        fs::write(&file, &table).unwrap();
+    }
+    assert_eq!(fs::read_to_string(file).unwrap_or_default(), table);
+}
+
+/// A line for each operation of the HTTP API, with those of the users who may use it.
+fn allowed_users(secured: &SecuredCluster, users: &[&str]) -> String {
     let node = &secured.cluster.nodes[0];
     let document = node.get("/openapi.json").json();
     let mut table = String::new();
@@ -167,8 +182,7 @@ fn each_operation_is_allowed_only_for_the_listed_users() {
                 let token = if *user == "anybody" { String::new() } else { secured.token(user) };
                 !matches!(status(node, &token, &method, &path, &body), 401 | 403)
             };
-            let users = ["anybody", "nothing", "view", "reader", "writer", "ann"];
-            let users: Vec<&str> = users.into_iter().filter(may).collect();
+            let users: Vec<&str> = users.iter().copied().filter(may).collect();
             let who = match users.as_slice() {
                 ["anybody", ..] => "anybody".to_owned(),
                 ["nothing", ..] => "every user".to_owned(),
@@ -177,12 +191,7 @@ fn each_operation_is_allowed_only_for_the_listed_users() {
             writeln!(table, "{method:<6} {path:<40} {who}").unwrap();
         }
     }
-    assert!(node.log().contains("requested by ann") && !node.log().contains("requested by view"));
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/auth/operations.txt");
-    if std::env::var_os("UPDATE").is_some() {
-        fs::write(&file, &table).unwrap();
-    }
-    assert_eq!(fs::read_to_string(file).unwrap_or_default(), table);
+    table
 }
 
 /// The options that limit an operation to keys which `reader` and `writer` can use.

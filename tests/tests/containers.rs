@@ -111,6 +111,10 @@ fn play_is_reachable_from_outside_with_the_variables_of_the_image() {
 #[ignore = "starts three nodes, one after the other"]
 fn each_node_of_compose_answers_to_the_name_of_its_container() {
     let compose = read("compose.yaml").replace("${COMPOSE_PROJECT_NAME}", "my_shop");
+    let published = compose.matches(r#"ports: ["127.0.0.1:"#).count();
+    assert_eq!(compose.matches("ports: ").count(), published, "a port is open to other machines");
+    assert_eq!(compose.matches("KV_PLAIN_HTTP_FROM: private").count(), published);
+
     for name in ["a", "b", "c"] {
         let (_, rest) = compose.split_once(&format!("\n  {name}:\n")).expect("the service exists");
         let mut service = rest.lines().take_while(|line| line.starts_with("    "));

@@ -34,7 +34,7 @@ pub const VIEW: &str = "view";
 /// The users and roles of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Auth {
-    /// Whether clients must authenticate. If not, everyone may do everything.
+    /// Whether clients must authenticate. If not, a client without a token may do everything.
     pub enabled: bool,
     /// The users, by name.
     pub users: BTreeMap<String, User>,

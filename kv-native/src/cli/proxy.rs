@@ -107,12 +107,8 @@ async fn run_until_stopped(
 
     let files =
         SecurityFiles { certificate: args.clients.certificate(), ..SecurityFiles::default() };
-    // By default, only clients on this machine may use HTTP without TLS.
-    let plain_from = args.clients.plain_http_from.clone().unwrap_or_else(|| Reach::Loopback.into());
     let audit_log = Arc::new(AuditLog::default());
-    // A proxy has no links to nodes, so the narrowest choice will do.
-    let links_from = Reach::Loopback;
-    let security = Security::open(&files, plain_from, links_from, Arc::clone(&audit_log));
+    let security = Security::open(&files, args.clients.admission(), Arc::clone(&audit_log));
     let security = Arc::new(security.map_err(Exit::misuse)?);
     // This token is for the proxy's own requests, such as asking the servers where keys are.
     let authorization = args.token_file.as_deref().map(read_authorization).transpose()?;

@@ -60,6 +60,9 @@ use crate::service::{Service, Shared};
 /// How long open connections may take to finish at a stop.
 const CLOSE_WAIT: Duration = Duration::from_secs(1);
 
+/// How often the addresses of trusted machines are looked up.
+const TRUST_INTERVAL: Duration = Duration::from_secs(1);
+
 /// The `OPEN_MAX` of macOS: the number of open files that it guarantees.
 const MACOS_OPEN_MAX: u64 = 10_240;
 
@@ -130,12 +133,7 @@ fn check_clock(now: SystemTime) -> Result<(), Exit> {
 /// Loads the secret and the certificate.
 fn load_security(access: &Access) -> Result<(Arc<Security>, Arc<AuditLog>), Exit> {
     let audit_log = Arc::new(AuditLog::default());
-    let security = Security::open(
-        &access.files,
-        access.plain_from.clone(),
-        access.links_from,
-        Arc::clone(&audit_log),
-    );
+    let security = Security::open(&access.files, access.admission.clone(), Arc::clone(&audit_log));
     Ok((Arc::new(security.map_err(Exit::misuse)?), audit_log))
 }
 
@@ -179,6 +177,7 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     warn_about_overruled_options(config.clone(), &handle, args);
     tokio::spawn(turn_grpc_away_while_removed(handle.clone(), Arc::clone(&connections)));
 
+    keep_trusting_members(&handle, &security).await;
     let transport = Transport::new(handle.clone(), process, Arc::clone(&security), args.relay);
     start_dialling(&transport, config.seeds);
     setup.log_listening(&config.access);
@@ -243,6 +242,30 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
 fn start_dialling(transport: &Transport, seeds: Vec<String>) {
     tokio::spawn(keep_dialling(transport.clone(), seeds));
     tokio::spawn(keep_checking_addresses(transport.clone()));
+}
+
+/// Lets a node that trusts the machines of listed nodes follow their addresses, and those of its members. Returns once
+/// the first addresses are known, so that no listed node is refused.
+async fn keep_trusting_members(handle: &Handle, security: &Arc<Security>) {
+    if security.admission.trusted_nodes.is_empty() {
+        return;
+    }
+
+    let handle = handle.clone();
+    let security = Arc::clone(security);
+    let members = move || -> Vec<String> {
+        let status = handle.status();
+        let members = status.layout.iter().flat_map(|layout| layout.members.values());
+        members.map(|member| member.address.clone()).collect()
+    };
+
+    security.renew_trust(&members()).await;
+    tokio::spawn(async move {
+        loop {
+            tokio::time::sleep(TRUST_INTERVAL).await;
+            security.renew_trust(&members()).await;
+        }
+    });
 }
 
 /// Creates the service, and starts the background tasks that use it on behalf of the node itself.
@@ -458,8 +481,8 @@ impl NodeSetup {
                 Err(_) => !is_local_name(host),
             }
         };
-        let refuses_others =
-            access.files.certificate.is_none() && access.plain_from.reach() == Reach::Loopback;
+        let refuses_others = access.files.certificate.is_none()
+            && access.admission.plain_from.reach() == Reach::Loopback;
         if refuses_others && let Some(listening) = self.listening.iter().find(is_open) {
             info!(
                 "{listening} is open to other machines, but their clients are refused without TLS: give the node a certificate (--tls-cert, --tls-key), or allow plain HTTP with --plain-http-from private"

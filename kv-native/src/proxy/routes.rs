@@ -23,6 +23,7 @@ use crate::api;
 use crate::api::compat::pairs;
 use crate::api::compat::pairs::Wanted;
 use crate::api::http::Failure;
+use crate::api::http::authentication::refuse_if_anonymous;
 use crate::api::http::names::PROXY;
 use crate::api::http::origin_guard::Guarded;
 use crate::server::connections::{Handler, Peer};
@@ -141,13 +142,19 @@ impl Guarded for Proxy {
         Claim { client: Client::at(peer.address.ip()), class, is_known: true }
     }
 
-    /// Refuses requests from other proxies, which mark theirs with the header `KV-Proxy`.
+    /// Refuses clients that lack a required token, and other proxies, which mark their requests with `KV-Proxy`.
     async fn authorize<Responding: Future<Output = Response> + Send>(
         &self,
-        _: &Peer,
+        peer: &Peer,
         request: Request,
         next: impl FnOnce(Request) -> Responding + Send,
     ) -> Response {
+        if !matches!(request.uri().path(), "/health" | "/metrics")
+            && let Some(refusal) = refuse_if_anonymous(self, peer, &request)
+        {
+            return refusal;
+        }
+
         if !request.headers().contains_key(PROXY) {
             return next(request).await;
         }

@@ -296,8 +296,8 @@ impl NodeConfig {
         };
         let node_addresses: Vec<&Address> =
             listed.iter().map(|node| &node.address).chain(&joins).chain(&advertise).collect();
-        // If an alias has supplied the list, `kv` replaces a program that needs no secret. So its nodes may then link
-        // over a private network without one.
+        // If an alias has supplied the list, `kv` replaces a program that needs no secret. So the listed nodes may then
+        // link over a private network without one.
         let is_listed_by_alias = !has_cluster_option && !listed.is_empty();
         let access = args.access.resolved(&node_addresses, is_listed_by_alias)?;
 

@@ -8,14 +8,15 @@
 //!
 //! | peer | with TLS | without TLS |
 //! | --- | --- | --- |
-//! | node | authenticates with the cluster secret ([`secret`]) | from this machine, or `--insecure`, if this node has no secret |
-//! | client | gets a certificate ([`certificate`]) | from this machine, or `--plain-http-from` ([`Reach`]) |
+//! | node | authenticates with the cluster secret ([`secret`]) | from this machine, or `--plain-links-from`, if this node has no secret |
+//! | client | gets a certificate ([`certificate`]) | from this machine, or `--plain-http-from` ([`admission`]) |
 //!
 //! Left out: certificates for nodes, and rights between nodes. Whoever knows the secret is trusted like a
 //! member.
 
 mod accept;
 mod address_class;
+mod admission;
 mod certificate;
 mod secret;
 mod secret_file;
@@ -23,15 +24,18 @@ mod secret_file;
 pub(crate) use accept::{Channel, Wire};
 pub use address_class::{Reach, Sources};
 pub(crate) use address_class::{is_internal_name, is_local_name};
+pub use admission::Admission;
 pub(crate) use certificate::ClientCertificate;
 pub(crate) use secret::{Key, KeyRing};
 pub(crate) use secret_file::{create as create_secret, read_password};
 
 use std::io;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use rustls::ServerConfig;
 use rustls::crypto::CryptoProvider;
 use tokio::sync::watch;
@@ -45,17 +49,14 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// What protects the connections of a node.
 #[derive(Debug)]
 pub(crate) struct Security {
-    /// Where clients without TLS may come from.
-    pub(crate) plain_from: Sources,
-    /// Where other nodes may come from, if there is no cluster secret.
-    pub(crate) links_from: Reach,
+    /// Who gets in with less than full protection.
+    pub(crate) admission: Admission,
+    /// The addresses of the machines that [`admission`] trusts now.
+    trusted_machines: ArcSwap<Vec<IpAddr>>,
     /// The keys of the cluster's secrets; `None` without a secret.
     key_ring: Option<watch::Receiver<Arc<KeyRing>>>,
     /// TLS for clients; `None` without a certificate.
     certificate: Option<watch::Receiver<Arc<certificate::ServerCertificate>>>,
-    /// Whether `--tls-client-ca` was given. Clients on other machines then need a certificate or a token, even while
-    /// the cluster requires no tokens.
-    pub(crate) has_client_authorities: bool,
     audit_log: Arc<AuditLog>,
 }
 
@@ -83,8 +84,7 @@ impl Security {
     /// Reads the files, and reads them again whenever they change. The error says what is wrong with them.
     pub(crate) fn open(
         files: &SecurityFiles,
-        plain_from: Sources,
-        links_from: Reach,
+        admission: Admission,
         audit_log: Arc<AuditLog>,
     ) -> Result<Self, String> {
         let key_ring =
@@ -95,28 +95,12 @@ impl Security {
         });
 
         Ok(Self {
-            plain_from,
-            links_from,
+            admission,
+            trusted_machines: ArcSwap::default(),
             key_ring: key_ring.transpose()?,
             certificate: certificate.transpose()?,
-            has_client_authorities: files.client_authorities.is_some(),
             audit_log,
         })
-    }
-
-    /// From where a client or a node gets in without any proof, while the cluster requires no tokens.
-    pub(crate) fn anonymous_from(&self) -> Reach {
-        // With a certificate of its own, this node accepts TLS clients from anywhere. If it also has client
-        // authorities, a client on another machine must prove who it is, so only local ones get in without proof.
-        let clients = if self.has_client_authorities {
-            Reach::Loopback
-        } else if self.has_certificate() {
-            Reach::Any
-        } else {
-            self.plain_from.reach()
-        };
-        // Without a secret, anybody who may open a link between nodes gets in, too. `max` is the wider reach.
-        if self.key_ring.is_some() { clients } else { clients.max(self.links_from) }
     }
 
     /// The keys that are accepted now; `None` without a cluster secret.

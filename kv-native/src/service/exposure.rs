@@ -29,7 +29,7 @@ impl Service {
         }
 
         let shared = &self.shared;
-        let has_open_proxy = !shared.security.has_client_authorities
+        let has_open_proxy = shared.security.admits_anonymous_proxied()
             && shared.open_proxy_seen.borrow().is_some_and(|at| at.elapsed() < PROXY_SILENCE);
         match shared.security.anonymous_from() {
             Reach::Private if shared.listens_to_others => Some(Exposure::PrivateNetworks),

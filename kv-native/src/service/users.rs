@@ -137,6 +137,11 @@ impl Users<'_> {
         Ok(self.auth_as_member()?.enabled)
     }
 
+    /// Whether a user exists. No rights are checked.
+    pub(crate) fn exists(self, name: &str) -> bool {
+        self.auth_or_empty().users.contains_key(name)
+    }
+
     /// Sets whether the cluster requires tokens.
     pub(crate) async fn require_tokens(self, enabled: bool) -> Result<(), Error> {
         if enabled && self.service.shared.security.key_ring().is_none() {

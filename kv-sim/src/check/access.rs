@@ -199,7 +199,8 @@ fn delay(testbed: &Testbed, node: u16) -> Micros {
 
 /// Whether these users and roles allow an attempt.
 fn allows(auth: &Auth, attempt: Attempt) -> bool {
-    if !auth.enabled {
+    // A token has only its rights, even while none is required.
+    if !auth.enabled && !matches!(attempt.token, Token::Signed(_)) {
         return true;
     }
 

@@ -73,7 +73,6 @@ impl Token {
                 name: NAME.into(),
                 key: Hidden([byte; 32]),
                 expires: Wall(u64::MAX),
-                is_required: false,
             }),
             Self::NotNeeded => Caller::Node,
         }

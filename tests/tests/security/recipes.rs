@@ -1,5 +1,6 @@
 //! Follows the manual's recipes for access from other machines. Each has a client that must be refused.
 
+mod closed;
 mod cluster;
 
 use kv_core::model::settings::Setting;
@@ -109,7 +110,7 @@ fn several_machines_serve_neither_clients_nor_nodes_without_the_secret() {
 
 #[test]
 #[ignore = "needs namespaces"]
-fn a_node_with_a_certificate_says_that_it_is_open_until_it_has_users() {
+fn a_node_with_a_certificate_serves_other_machines_only_as_its_users() {
     let start = blocks(SECURITY, "Clients on other machines")[0];
     let users = blocks(SECURITY, "Users");
     let output = follow_recipe(
@@ -124,15 +125,14 @@ fn a_node_with_a_certificate_says_that_it_is_open_until_it_has_users() {
         ask anybody https 7101 /v1/strong/keys/app%2Fk
         ask backend https 7101 /v1/strong/keys/app%2Fk -H "Authorization: Bearer $(cat backend.token)"
         ask backend https 7101 /v1/strong/keys/k -H "Authorization: Bearer $(cat backend.token)"
-        until [ "$(warnings | tail -1)" = 'finding 0' ] || [ $((tries += 1)) = 200 ]; do sleep 0.1; done
         healthy "$KV" status
         warnings"#,
             users.concat()
         ),
-        &["without a token; create users"],
+        &[],
     );
-    let before = ["plain 403", "anybody 404", "log 1", "finding 1"];
-    let after = ["anybody 401", "backend 404", "backend 403", "log 1", "finding 0"];
+    let before = ["plain 403", "anybody 401", "log 0", "finding 0"];
+    let after = ["anybody 401", "backend 404", "backend 403", "log 0", "finding 0"];
     assert_eq!(output, [&before[..], &after].concat());
 }
 
@@ -280,31 +280,6 @@ fn a_proxy_says_that_it_opens_its_servers_until_they_have_users() {
     let before = ["anybody 200", "log 1", "log 1", "finding 1"];
     let after = ["anybody 401", "advice 1", "login 0", "log 1", "finding 0"];
     assert_eq!(output, [&before[..], &after].concat());
-}
-
-#[test]
-#[ignore = "needs namespaces"]
-fn the_image_serves_neither_public_addresses_nor_other_nodes() {
-    let lines = include_str!("../../../Dockerfile").lines();
-    let variables: Vec<&str> = lines.filter_map(|line| line.strip_prefix("ENV ")).collect();
-    let output = follow(&format!(
-        "export {} KV_DATA=data
-        kv node
-        other ip address add 203.0.113.2/32 dev there && ip route add 203.0.113.2 dev here
-        ask private http 7101 /v1/status
-        ask public http 7101 /v1/status --interface 203.0.113.2
-        ask node http 7101 /ws/peer
-        ask probe http 7101 /livez --interface 203.0.113.2
-        for host in host.docker.internal kv-0.kv-nodes.default.svc.cluster.local. svc.example.com; do
-          ask name http 7101 /v1/status -H \"Host: $host\"
-        done",
-        variables.join(" ")
-    ));
-    let names = ["name 200", "name 200", "name 403"];
-    assert_eq!(
-        output,
-        [&["private 200", "public 403", "node 403", "probe 200"][..], &names].concat()
-    );
 }
 
 #[test]

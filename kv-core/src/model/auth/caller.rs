@@ -32,9 +32,6 @@ pub struct Identity {
     pub key: Hidden<[u8; 32]>,
     /// When the token or certificate expires.
     pub expires: Wall,
-    /// Whether to check the identity even while the cluster requires no tokens. A node with `--tls-client-ca` sets
-    /// this for a remote client that shows a token in place of a certificate.
-    pub is_required: bool,
 }
 
 impl Identity {

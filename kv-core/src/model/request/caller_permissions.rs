@@ -15,7 +15,8 @@ use crate::model::auth::{Auth, Caller, Grant, Identity, Rights};
 use crate::model::error::{Denied, RequestError};
 use crate::model::time::Wall;
 
-/// What a caller may do. Until the cluster requires tokens, everyone may do everything.
+/// What a caller may do. A user has only the rights of their roles. A client without a token may do everything, until
+/// the cluster requires tokens.
 #[derive(Clone, Debug)]
 pub struct Permissions<'a> {
     caller: &'a Caller,
@@ -95,11 +96,8 @@ impl<'a> Permissions<'a> {
         &self,
         check: impl Fn(&Rights<'_>) -> Result<(), Lack>,
     ) -> Result<(), RequestError> {
-        // `is_required` means that this node demands a token in place of a client certificate. That token must be
-        // valid even while the cluster requires none.
         if let Caller::User(user) = self.caller
             && let Some(auth) = &self.auth
-            && (auth.enabled || user.is_required)
             && !user.is_valid(auth, self.now)
         {
             return Err(Denied::TokenEnded { user: (*user.name).into() }.into());
@@ -110,22 +108,21 @@ impl<'a> Permissions<'a> {
             return Ok(());
         }
         check(&rights).map_err(|missing| {
-            let user_name = self.user().map(|user| Box::from(&*user.name));
+            let user_name = match self.caller {
+                Caller::User(user) => Some(Box::from(&*user.name)),
+                Caller::Anonymous | Caller::Node => None,
+            };
             missing.denied(user_name).into()
         })
     }
 
-    /// What the caller's roles allow. Everything is allowed while the node has no users or needs no tokens.
+    /// What the caller's roles allow. A node without a layout has neither users nor keys, and refuses nobody.
     fn rights(&self) -> Rights<'_> {
         let Some(auth) = &self.auth else { return Rights::All };
-        if !auth.enabled {
-            return Rights::All;
-        }
-
         match self.caller {
-            Caller::Node => Rights::All,
             Caller::User(user) => auth.rights_of(&user.name),
-            Caller::Anonymous => Rights::none(),
+            Caller::Anonymous if auth.enabled => Rights::none(),
+            Caller::Anonymous | Caller::Node => Rights::All,
         }
     }
 }

@@ -158,7 +158,7 @@ impl Case {
         let name = "writer".into();
         let key = Hidden::default();
         let expires = Wall(u64::MAX);
-        let caller = Caller::User(Identity { name, key, expires, is_required: false });
+        let caller = Caller::User(Identity { name, key, expires });
         let id = RequestId(1 << 40);
         let request = Box::new(request);
         self.net.handle(node, Input::Request { id, caller, request, reply_limit: ReplyLimit::ANY });

@@ -1,8 +1,9 @@
 //! The user behind a request, by its token or its certificate.
 //!
-//! Once a cluster has users, a request needs a token: `Authorization: Bearer TOKEN`, or `token` in the
-//! metadata of gRPC, as etcd clients send it. Without a token, a client certificate names the user. With
-//! `--tls-client-ca`, a client on another machine always needs one of the two.
+//! A client sends its token as `Authorization: Bearer TOKEN`, or as `token` in the metadata of gRPC, as etcd clients do.
+//! Without a token, a client certificate names the user. Whoever sends either has only the rights of that user, and is
+//! refused if it is invalid. A client with neither is *anonymous*, and may do everything. It gets in only until the
+//! cluster requires tokens, and only from the machines that the node's options allow.
 //!
 //! Each request passes two steps. [`identify`] finds the user, and with that the limits that apply to the request. It
 //! cannot wait, and leaves its result in the request's extensions. Once the request is admitted, [`authorize`] refuses
@@ -14,6 +15,10 @@
 //!
 //! A node that is no member does not know the users at all. With a cluster secret, its cluster may require tokens that
 //! the node cannot check. So the node tells clients on other machines only why it is not ready.
+
+mod forwarded;
+
+pub(crate) use forwarded::{FORWARDING_HEADERS, forwarded_clients};
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -27,13 +32,14 @@ use kv_core::model::auth::Auth;
 use kv_core::model::error::{Code, RequestError, Unavailable};
 
 use super::names::{PROXY, REMOTE, SOCKET};
+use super::origin_guard::Guarded;
 use super::{App, Failure};
 use crate::server::auth::{Identity, certified, user_of};
 use crate::server::connections::Peer;
 use crate::server::driver::Caller;
 use crate::server::limits::{Claim, Class, Client, Reservation};
 use crate::server::link::LINK;
-use crate::server::secure::{ClientCertificate, Reach};
+use crate::server::secure::{ClientCertificate, Reach, Security};
 use crate::service::Service;
 
 /// The paths that need no token: health, documentation, the console's files and how to get a token.
@@ -107,6 +113,12 @@ const LASTING_PATHS: [&str; 20] = [
     "/grpc.reflection.v1alpha.",
 ];
 
+/// Why a client on another machine is refused although the cluster requires no tokens.
+const NOT_ANONYMOUS: &str = "a client on another machine needs a token or a client certificate; nothing was changed. Get a token with kv auth login NAME, after creating that user on a node's machine with kv auth user. To serve clients without one, start the server with --anonymous-from";
+
+/// Stands for a token that is not ASCII. Such a token is invalid, which is not the same as sending none.
+const UNREADABLE_TOKEN: &str = "unreadable";
+
 /// The value of `grpc-status` that corresponds to 403.
 const GRPC_PERMISSION_DENIED: &str = "7";
 
@@ -147,8 +159,11 @@ pub(crate) fn identify(app: &App, peer: &Peer, request: &mut Request) -> Claim {
         is_known: path != LINK,
     };
 
-    let is_early =
-        !app.service.users().are_current() || needs_member_to_check(app, peer, request.headers());
+    let has_unchecked_token =
+        app.service.status().layout.is_none() && token(request.headers()).is_some();
+    let is_early = has_unchecked_token
+        || !app.service.users().are_current()
+        || needs_member_to_check(app, peer, request.headers());
     let caller = find_caller(app, peer, request.headers());
     match &caller {
         Ok(Caller::User(user)) => {
@@ -188,35 +203,51 @@ fn class_of(path: &str) -> Class {
 /// Who has sent a request, by the users that this node has now. The error says why the sender is refused.
 fn find_caller(app: &App, peer: &Peer, headers: &HeaderMap) -> Result<Caller, &'static str> {
     let status = app.service.status();
-    let auth =
-        status.layout.as_ref().map(|layout| &*layout.auth).filter(|auth| !auth.users.is_empty());
-    let is_auth_enabled = auth.is_some_and(|auth| auth.enabled);
-
-    // `None` if the cluster has no users, and `Some(Err(_))` if the sender has not proved to be one of them.
-    let user = auth.map(|auth| proven_user(auth, peer, headers));
-    match user {
-        // The cluster requires a user.
-        Some(user) if is_auth_enabled => user.map(Caller::User),
-        // Nothing is required, so a sender without valid credentials is anonymous.
-        user if !needs_token(app, peer, headers) => match user {
-            Some(Ok(user)) => Ok(Caller::User(user)),
-            Some(Err(_)) | None => Ok(Caller::Anonymous),
-        },
-        // The cluster requires no token, but this node does, in place of a certificate.
-        Some(user) if token(headers).is_some() => {
-            user.map(|user| Caller::User(Identity { is_required: true, ..user }))
+    // A node without a layout cannot check anything, and has nothing to show but its own state.
+    if let Some(layout) = &status.layout {
+        if let Some(user) = proven_user(&layout.auth, peer, headers)? {
+            return Ok(Caller::User(user));
         }
-        _ => Err(
-            "this node requires a client certificate or a valid token from other machines; nothing was changed. Connect with a certificate from the authority in --tls-client-ca, or get a token with kv auth login NAME",
-        ),
+        if layout.auth.enabled {
+            return Err(
+                "this cluster requires a token; nothing was changed. Get one with kv auth login NAME, and use it with --token-file or in the header Authorization: Bearer TOKEN",
+            );
+        }
     }
+
+    if needs_token(&app.security, peer, headers) {
+        return Err(NOT_ANONYMOUS);
+    }
+    Ok(Caller::Anonymous)
 }
 
 /// Whether a client needs a token even while the cluster requires none.
-pub(crate) fn needs_token(app: &App, peer: &Peer, headers: &HeaderMap) -> bool {
-    app.security.has_client_authorities
-        && is_remote(peer, headers)
-        && !peer.certificate().is_some_and(ClientCertificate::is_valid)
+pub(crate) fn needs_token(security: &Security, peer: &Peer, headers: &HeaderMap) -> bool {
+    if peer.certificate().is_some_and(ClientCertificate::is_valid) {
+        return false;
+    }
+    if !security.admits_anonymous(peer.address.ip(), peer.reach) {
+        return true;
+    }
+    if !security.admits_anonymous_proxied() && is_proxied_from_remote(headers) {
+        return true;
+    }
+    let forwarded = forwarded_clients(headers);
+    !forwarded.into_iter().all(|client| security.admits_anonymous_forwarded(client))
+}
+
+/// The refusal for a client of `kv proxy` that needs a token and has sent none. The servers check those that are sent.
+pub(crate) fn refuse_if_anonymous(
+    program: &impl Guarded,
+    peer: &Peer,
+    request: &Request,
+) -> Option<Response> {
+    let headers = request.headers();
+    if !needs_token(program.security(), peer, headers) || token(headers).is_some() {
+        return None;
+    }
+    program.audit_log().refused(peer.address.ip(), NOT_ANONYMOUS);
+    Some(no_token(NOT_ANONYMOUS))
 }
 
 /// Whether a client may need rights that this node cannot check, because only members know the users. That concerns
@@ -277,11 +308,13 @@ async fn identify_later(app: &App, peer: &Peer, request: &mut Request) -> Result
         return Err(not_member(app).await);
     }
 
-    // A node without a cluster has no users to wait for, and nothing to show but its own state. There, a request waits
-    // only if its token must be checked.
-    let needs_users = app.service.status().layout.is_some()
-        || (needs_token(app, peer, request.headers()) && token(request.headers()).is_some());
-    if needs_users && (needs_cluster || !is_tokenless(path)) {
+    // A node without a cluster has no users to wait for, and nothing to show but its own state. A request for more must
+    // not go on with an unchecked token, because the node may join at any moment.
+    if app.service.status().layout.is_none() {
+        if needs_cluster && !is_tokenless(path) && token(request.headers()).is_some() {
+            return Err(RequestError::from(Unavailable::NotMember).into());
+        }
+    } else if needs_cluster || !is_tokenless(path) {
         app.service.users().catch_up().await?;
     }
 
@@ -373,7 +406,10 @@ fn matches_any(list: &[&str], path: &str) -> bool {
 
 /// The token of a request. The JSON clients of etcd send it without a scheme.
 pub(crate) fn token(headers: &HeaderMap) -> Option<&str> {
-    let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
+    let text = |name: &str| {
+        let value = headers.get(name).filter(|value| !value.is_empty())?;
+        Some(value.to_str().unwrap_or(UNREADABLE_TOKEN))
+    };
     if let Some(value) = text(AUTHORIZATION.as_str()) {
         match value.split_once(' ') {
             Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => {
@@ -386,21 +422,27 @@ pub(crate) fn token(headers: &HeaderMap) -> Option<&str> {
     text("token")
 }
 
-/// The user whose token the request carries, or whom the certificate of its connection names.
-fn proven_user(auth: &Auth, peer: &Peer, headers: &HeaderMap) -> Result<Identity, &'static str> {
-    let token = token(headers);
-    if token.is_none()
-        && let Some(certificate) = peer.certificate()
-    {
-        return certified(&certificate.name, certificate.expires, auth).ok_or(
-            "the client certificate has expired, or no user has its common name; nothing was changed. Renew it, or create that user with kv auth user",
-        );
+/// The user whose token the request carries, or whom the certificate of its connection names. `None` if the sender
+/// claims to be nobody.
+fn proven_user(
+    auth: &Auth,
+    peer: &Peer,
+    headers: &HeaderMap,
+) -> Result<Option<Identity>, &'static str> {
+    let has_users = !auth.users.is_empty();
+    match (token(headers), peer.certificate()) {
+        (Some(token), _) if has_users => user_of(token, auth).map(Some),
+        (Some(_), _) => Err(
+            "the token is not valid, because this cluster has no users; nothing was changed. Check the address, or send no token",
+        ),
+        (None, Some(certificate)) if has_users => {
+            certified(&certificate.name, certificate.expires, auth).map(Some).ok_or(
+                "the client certificate has expired, or no user has its common name; nothing was changed. Renew it, or create that user with kv auth user",
+            )
+        }
+        // Until there are users, a certificate only lets its client in.
+        (None, _) => Ok(None),
     }
-
-    let token = token.ok_or(
-        "this cluster requires a token; nothing was changed. Get one with kv auth login NAME, and use it with --token-file or in the header Authorization: Bearer TOKEN",
-    )?;
-    user_of(token, auth)
 }
 
 fn no_token(message: &str) -> Response {

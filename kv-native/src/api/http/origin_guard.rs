@@ -81,7 +81,7 @@ pub(crate) fn check(program: &impl Guarded, peer: &Peer, request: &Request) -> R
 
 fn check_sender(program: &impl Guarded, peer: &Peer, request: &Request) -> Result<(), Failure> {
     let path = request.uri().path();
-    check_channel(program, peer, path)?;
+    check_channel(program, peer, request)?;
 
     let is_allowed_origin = program.allowed_origin(request).is_some();
     if !is_allowed_origin {
@@ -159,10 +159,16 @@ impl Guarded for App {
 /// A `Channel::Link` is protected by the cluster secret, a `Channel::Client` by TLS with this node's certificate, and a
 /// `Channel::Plain` not at all. A peer's `reach` says how far away it is: on this machine, in a private network, or
 /// anywhere. The path `LINK` is where other nodes connect.
-fn check_channel(program: &impl Guarded, peer: &Peer, path: &str) -> Result<(), Failure> {
+fn check_channel(program: &impl Guarded, peer: &Peer, request: &Request) -> Result<(), Failure> {
     let refused = |message: &str| Err(Failure::new(Code::InsecureConnection, message));
     let channel = peer.connection.channel();
-    let plain_from = &program.security().plain_from;
+    let path = request.uri().path();
+    let security = program.security();
+    let may_link = || {
+        let forwarded = authentication::forwarded_clients(request.headers());
+        security.admits_link(peer.address.ip(), peer.reach)
+            && forwarded.into_iter().all(|client| security.admits_link(client, Reach::of(client)))
+    };
 
     match channel {
         Channel::Link(_) if path == LINK || path == PASSWORD_RESET => Ok(()),
@@ -176,20 +182,19 @@ fn check_channel(program: &impl Guarded, peer: &Peer, path: &str) -> Result<(), 
                 "this node accepts links only from nodes that know its cluster secret; start the other node with the same --secret-file",
             )
         }
-        // A smaller `Reach` is nearer, so `links_from` is the farthest that is allowed.
-        Channel::Plain if path == LINK && peer.reach <= program.security().links_from => Ok(()),
+        Channel::Plain if path == LINK && may_link() => Ok(()),
         Channel::Plain if path == LINK => refused(
-            "without a cluster secret, this node accepts no links from that machine; start all nodes with the same --secret-file (or with --insecure, if you trust everyone on the network)",
+            "without a cluster secret, this node accepts no links from that machine; start all nodes with the same --secret-file (or add that machine to --plain-links-from, if you trust the network)",
         ),
         Channel::Client(_) => Ok(()),
         // These probes take no credentials, and `kv recover` must see who is running.
         Channel::Plain if matches!(path, "/health" | "/livez" | "/ready" | "/readyz") => Ok(()),
-        Channel::Plain if plain_from.contains(peer.address.ip(), peer.reach) => Ok(()),
-        Channel::Plain if program.security().has_certificate() => refused(
+        Channel::Plain if security.admits_plain(peer.address.ip(), peer.reach) => Ok(()),
+        Channel::Plain if security.has_certificate() => refused(
             "this node serves your machine only with TLS; nothing was changed. Write https:// before its address",
         ),
-        Channel::Plain if plain_from.reach() == Reach::Loopback => refused(
-            "without TLS, this node serves only programs on its own machine; nothing was changed. Start it with --tls-cert and --tls-key and use https://, or with --plain-http-from private",
+        Channel::Plain if security.admission.plain_from.reach() == Reach::Loopback => refused(
+            "without TLS, this node serves only programs on its own machine; nothing was changed. Start it with --tls-cert and --tls-key and use https://, or with --plain-http-from private (in a container: -e KV_PLAIN_HTTP_FROM=private)",
         ),
         Channel::Plain => refused(
             "without TLS, this node serves only the machines in --plain-http-from; nothing was changed. Start it with --tls-cert and --tls-key and use https://, or add your range of addresses to that option",

@@ -181,6 +181,11 @@ impl Socket {
                 inherited.insert(name, value.clone());
             }
         }
+        for name in &authentication::FORWARDING_HEADERS {
+            for value in handshake.headers().get_all(name) {
+                inherited.append(name, value.clone());
+            }
+        }
         Self { app, handler, peer, inherited }
     }
 
@@ -238,7 +243,12 @@ impl Socket {
 
     fn inherit(&self, headers: &mut HeaderMap) {
         for (name, value) in &self.inherited {
-            headers.entry(name).or_insert_with(|| value.clone());
+            // A message can bring a token of its own, but cannot hide a client that a reverse proxy has named.
+            if authentication::FORWARDING_HEADERS.contains(name) {
+                headers.append(name, value.clone());
+            } else {
+                headers.entry(name).or_insert_with(|| value.clone());
+            }
         }
     }
 

@@ -34,7 +34,7 @@ use crate::server::config::LimitArgs;
 use crate::server::connections::{Connections, Peer};
 use crate::server::limits::{Claim, Class, Client, Program};
 use crate::server::log::AuditLog;
-use crate::server::secure::{Reach, Security, SecurityFiles};
+use crate::server::secure::{Admission, Security, SecurityFiles};
 
 /// The header that names the node which must get a request.
 const TARGET_NODE_HEADER: &str = "kv-through";
@@ -61,12 +61,8 @@ pub(super) fn serve(
 
     let audit_log = Arc::default();
     let plain_from = playground.args.plain_http_from.clone();
-    let security = Security::open(
-        &SecurityFiles::default(),
-        plain_from,
-        Reach::Loopback,
-        Arc::clone(&audit_log),
-    );
+    let admission = Admission { plain_from, ..Admission::default() };
+    let security = Security::open(&SecurityFiles::default(), admission, Arc::clone(&audit_log));
     let security = Arc::new(security.map_err(Exit::misuse)?);
 
     let router = Router::new()

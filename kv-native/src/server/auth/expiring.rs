@@ -120,12 +120,7 @@ mod tests {
 
     /// A token of the user `job`.
     fn expiring_at_hour(hour: u64) -> Identity {
-        Identity {
-            name: "job".into(),
-            key: Hidden([0; 32]),
-            expires: at_hour(hour),
-            is_required: false,
-        }
+        Identity { name: "job".into(), key: Hidden([0; 32]), expires: at_hour(hour) }
     }
 
     fn reported_hours_left(tokens: &ExpiringTokens, now: Wall) -> Option<i64> {

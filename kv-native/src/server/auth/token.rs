@@ -58,7 +58,7 @@ pub(crate) fn certified(name: &Arc<str>, expires: u64, auth: &Auth) -> Option<Id
 /// The identity of a user until `expires`, which is in seconds since 1970.
 fn identity(name: Arc<str>, user: &User, expires: u64) -> Identity {
     let expires = Wall(expires.saturating_mul(1_000_000));
-    Identity { name, key: user.key.clone(), expires, is_required: false }
+    Identity { name, key: user.key.clone(), expires }
 }
 
 /// Appends a signature to a text, so that only this user can send it back.

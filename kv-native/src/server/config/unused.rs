@@ -51,7 +51,7 @@ impl NodeConfig {
             );
         }
 
-        if args.access.insecure && self.access.plain_from != Reach::Any.into() {
+        if args.access.insecure && self.access.admission.plain_from != Reach::Any.into() {
             warnings.push("--insecure does not open this node to all clients, because --plain-http-from takes precedence".into());
         }
 

@@ -1,13 +1,13 @@
 //! The options for access to a node: who may connect, and which secret and certificate protect it.
 //!
 //! Clients are protected by TLS with a certificate, and the *links* between nodes by a secret that the cluster shares.
-//! [`AccessArgs::resolved`] decides who may connect without that protection. The answer is a [`Reach`]: only this
-//! machine (`Loopback`), private networks too, or anybody, in ascending order.
+//! [`AccessArgs::resolved`] decides who may connect without that protection, and who needs no token. The answer is an
+//! [`Admission`].
 //!
-//! The default is this machine only. So a node refuses to start if it must link to another machine and has neither a
-//! secret nor `--insecure`. There is one exception. `kv` can replace some other programs, and reads their environment
-//! variables, called *aliases*, such as `DKV_CLUSTER`. Those programs need no secret. So if an alias lists the nodes,
-//! they may link over a private network without one.
+//! The default is this machine only. So a node refuses to start if it must link to another machine, and neither has a
+//! secret nor an option that does without. There is one exception. `kv` can replace some other programs, and reads
+//! their environment variables, called *aliases*, such as `DKV_CLUSTER`. Those programs need no secret. So if an alias
+//! lists nodes on a private network, their machines are trusted.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -16,7 +16,9 @@ use clap::Args;
 use clap::builder::FalseyValueParser;
 
 use super::{Address, Misuse};
-use crate::server::secure::{CertificateFiles, Reach, SecurityFiles, Sources, is_local_name};
+use crate::server::secure::{
+    Admission, CertificateFiles, Reach, SecurityFiles, Sources, is_local_name,
+};
 
 /// Options for access and encryption.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
@@ -28,6 +30,10 @@ pub struct AccessArgs {
     /// network
     #[arg(long, env = "KV_INSECURE", value_parser = FalseyValueParser::new(), conflicts_with = "secret_file")]
     pub insecure: bool,
+    /// Machines whose nodes may link without a secret, and so control the cluster: private, any, or ranges such as
+    /// 10.10.0.0/16 [default: loopback, and those in VIEW or DKV_CLUSTER]
+    #[arg(long, env = "KV_PLAIN_LINKS_FROM", value_name = "SOURCE,…", conflicts_with_all = ["secret_file", "insecure"])]
+    pub plain_links_from: Option<Sources>,
     /// How clients connect.
     #[command(flatten)]
     pub clients: ClientArgs,
@@ -35,8 +41,7 @@ pub struct AccessArgs {
     #[arg(long, env = "KV_ALLOW_ORIGIN", value_name = "ORIGIN,…", value_delimiter = ',', value_parser = origin)]
     #[expect(rustdoc::bare_urls, reason = "this is the text of the help")]
     pub allow_origin: Vec<String>,
-    /// PEM file with the authorities for client certificates, whose common name is that of a user; clients on
-    /// other machines then need a certificate or a token
+    /// PEM file with the authorities for client certificates, whose common name is that of a user
     #[arg(long, env = "KV_TLS_CLIENT_CA", value_name = "FILE", requires = "tls_cert")]
     pub tls_client_ca: Option<PathBuf>,
     /// File with a password. Unless the cluster requires tokens, this node creates the user admin with it, and
@@ -52,7 +57,12 @@ pub struct ClientArgs {
     /// 100.64.0.0/10 [default: loopback]
     #[arg(long, env = "KV_PLAIN_HTTP_FROM", value_name = "SOURCE,…")]
     pub plain_http_from: Option<Sources>,
-    /// PEM file with the certificate chain for clients; reloaded when it changes
+    /// Clients that need no token or certificate until kv auth enable, and may do everything: loopback, private, any,
+    /// or ranges [default: loopback with --tls-cert, else those that may use plain HTTP]
+    #[arg(long, env = "KV_ANONYMOUS_FROM", value_name = "SOURCE,…")]
+    pub anonymous_from: Option<Sources>,
+    /// PEM file with the certificate chain for clients; reloaded when it changes. Other machines then need a token or
+    /// a client certificate
     #[arg(long, env = "KV_TLS_CERT", value_name = "FILE", requires = "tls_key")]
     pub tls_cert: Option<PathBuf>,
     /// PEM file with the private key of the certificate
@@ -65,6 +75,17 @@ pub struct ClientArgs {
 }
 
 impl ClientArgs {
+    /// Which clients these options let in. No other machine may link.
+    pub(crate) fn admission(&self) -> Admission {
+        // A certificate lets every machine connect, so it must not let every machine in.
+        let default = self.tls_cert.is_some().then(Sources::default);
+        Admission {
+            plain_from: self.plain_http_from.clone().unwrap_or_default(),
+            anonymous_from: self.anonymous_from.clone().or(default),
+            ..Admission::default()
+        }
+    }
+
     /// The files with the certificate chain for clients, and with its private key.
     pub(crate) fn certificate(&self) -> Option<CertificateFiles> {
         Some(CertificateFiles { chain: self.tls_cert.clone()?, key: self.tls_key.clone()? })
@@ -99,10 +120,8 @@ impl ClientArgs {
 /// The access rules that follow from the options and from the addresses of other nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Access {
-    /// Where clients without TLS may come from.
-    pub plain_from: Sources,
-    /// Where other nodes may come from, if there is no cluster secret.
-    pub links_from: Reach,
+    /// Who gets in with less than full protection.
+    pub admission: Admission,
     /// The files with the cluster secret and the certificate.
     pub files: SecurityFiles,
     /// The host names by which clients without TLS may reach the node.
@@ -121,34 +140,37 @@ impl AccessArgs {
         node_addresses: &[&Address],
         is_from_alias: bool,
     ) -> Result<Access, Misuse> {
-        let (default_reach, warning) = self.default_reach(node_addresses, is_from_alias)?;
+        let mut admission = self.clients.admission();
+        let mut warning = None;
 
-        // An alias may list only this node, under its address in a container's network, such as 10.0.0.2. That is an
-        // address of this machine, so the default is `Loopback`. But nodes that are added later will come from the same
-        // private network, and must be able to link. `Reach::of` looks only at the range of the address.
-        let is_private = |address: &&Address| {
-            address.host.parse().is_ok_and(|ip| Reach::of(ip) == Reach::Private)
-        };
-        let links_from = if is_from_alias && node_addresses.iter().any(is_private) {
-            default_reach.max(Reach::Private)
-        } else {
-            default_reach
-        };
+        if self.insecure {
+            let given_or_any = |given: &Option<Sources>| given.clone().unwrap_or(Reach::Any.into());
+            admission.plain_from = given_or_any(&self.clients.plain_http_from);
+            admission.anonymous_from = Some(given_or_any(&self.clients.anonymous_from));
+            admission.links_from = Reach::Any.into();
+            warning = Some(
+                "--insecure: anyone who can connect to this node can read and change everything, and take control of the cluster",
+            );
+        } else if self.secret_file.is_none() {
+            admission.links_from = self.plain_links_from.clone().unwrap_or_default();
+            let allowed = if is_from_alias { Reach::Private } else { Reach::Loopback };
+            check_distance(node_addresses, allowed.max(admission.links_from.reach()))?;
 
-        let has_open_links = self.secret_file.is_none() && links_from > Reach::Loopback;
-        if self.tls_client_ca.is_some() && has_open_links {
+            if is_from_alias && node_addresses.iter().any(|address| is_on_network(address)) {
+                admission.trusted_nodes = node_addresses.iter().map(ToString::to_string).collect();
+            }
+            warning = open_links_warning(&admission);
+        }
+
+        // Each of the warnings means that other machines can link without a secret.
+        if self.tls_client_ca.is_some() && warning.is_some() {
             return Err(Misuse(
                 "--tls-client-ca would protect nothing, because other machines could link to this node without a secret; start all nodes with --secret-file, and without --insecure".into(),
             ));
         }
 
         Ok(Access {
-            plain_from: self
-                .clients
-                .plain_http_from
-                .clone()
-                .unwrap_or_else(|| default_reach.into()),
-            links_from,
+            admission,
             files: SecurityFiles {
                 secret: self.secret_file.clone(),
                 certificate: self.clients.certificate(),
@@ -159,37 +181,37 @@ impl AccessArgs {
             warning,
         })
     }
+}
 
-    /// From where others may connect without TLS unless an option says otherwise, with a warning if that includes
-    /// other machines.
-    fn default_reach(
-        &self,
-        node_addresses: &[&Address],
-        is_from_alias: bool,
-    ) -> Result<(Reach, Option<&'static str>), Misuse> {
-        if self.insecure {
-            let warning = "--insecure: anyone who can connect to this node can read and change everything, and take control of the cluster";
-            return Ok((Reach::Any, Some(warning)));
-        }
-        if self.secret_file.is_some() {
-            // Links are protected by the secret, and clients on other machines need TLS.
-            return Ok((Reach::Loopback, None));
-        }
+/// Refuses a node that is further away than a link without a secret may go.
+fn check_distance(node_addresses: &[&Address], allowed: Reach) -> Result<(), Misuse> {
+    match node_addresses.iter().find(|address| Reach::of_host(&address.host) > allowed) {
+        None => Ok(()),
+        Some(address) => Err(Misuse(format!(
+            "{address} is on another machine, and nodes on several machines need a shared secret; create one with kv secret FILE, copy it to all machines, and start each node with --secret-file FILE (or with --insecure, if you trust everyone on the network)"
+        ))),
+    }
+}
 
-        let furthest = node_addresses
-            .iter()
-            .map(|address| (Reach::of_host(&address.host), *address))
-            .max_by_key(|(reach, _)| *reach);
-        match furthest {
-            None | Some((Reach::Loopback, _)) => Ok((Reach::Loopback, None)),
-            Some((Reach::Private, _)) if is_from_alias => {
-                let warning = "no cluster secret: every machine on the private network can read and change everything, and take control of the cluster; start all nodes with --secret-file";
-                Ok((Reach::Private, Some(warning)))
-            }
-            Some((_, address)) => Err(Misuse(format!(
-                "{address} is on another machine, and nodes on several machines need a shared secret; create one with kv secret FILE, copy it to all machines, and start each node with --secret-file FILE (or with --insecure, if you trust everyone on the network)"
-            ))),
-        }
+/// Whether an address is that of another machine, or that of this one in a private network. An alias may list only this
+/// node, under its address in a container's network. Members that are added later then come from other machines.
+fn is_on_network(address: &Address) -> bool {
+    let is_private = address.host.parse().is_ok_and(|ip| Reach::of(ip) == Reach::Private);
+    is_private || Reach::of_host(&address.host) > Reach::Loopback
+}
+
+/// The warning for a node without a secret, if other machines can link to it.
+fn open_links_warning(admission: &Admission) -> Option<&'static str> {
+    if admission.links_from.reach() > Reach::Loopback {
+        Some(
+            "no cluster secret: every machine in --plain-links-from can read and change everything, and take control of the cluster; start all nodes with --secret-file instead",
+        )
+    } else if !admission.trusted_nodes.is_empty() {
+        Some(
+            "no cluster secret: links are not encrypted, and every program on the machine of a listed node or a member can take control of the cluster; start all nodes with --secret-file",
+        )
+    } else {
+        None
     }
 }
 
@@ -238,41 +260,69 @@ mod tests {
         let insecure = AccessArgs { insecure: true, ..AccessArgs::default() };
         let clients =
             ClientArgs { plain_http_from: Some(Reach::Private.into()), ..ClientArgs::default() };
-        let image = AccessArgs { clients: clients.clone(), ..AccessArgs::default() };
-        let image_with_secret = AccessArgs { clients, ..secret.clone() };
+        let plain = AccessArgs { clients: clients.clone(), ..AccessArgs::default() };
+        let plain_with_secret = AccessArgs { clients, ..secret.clone() };
         let none = AccessArgs::default();
         let certified =
             |args: &AccessArgs| AccessArgs { tls_client_ca: Some("ca".into()), ..args.clone() };
+        let linked = AccessArgs { plain_links_from: Some(Reach::Private.into()), ..none.clone() };
         let own = "127.0.0.1:1";
         let private = "10.0.0.1:1";
         let public = "203.0.113.1:1";
         let name = "db1:1";
+        // How far away clients and nodes may be, and how many nodes are trusted.
+        let closed = Some("Loopback Loopback 0");
         for (args, node_addresses, is_from_alias, expected) in [
-            (&none, &[][..], false, Some(Reach::Loopback)),
-            (&none, &[own, "localhost:2"], false, Some(Reach::Loopback)),
+            (&none, &[][..], false, closed),
+            (&none, &[own, "localhost:2"], false, closed),
             (&none, &[own, private], false, None),
             (&none, &[name], false, None),
             (&none, &[public], false, None),
-            (&none, &[own], true, Some(Reach::Loopback)),
-            (&none, &[own, private, name], true, Some(Reach::Private)),
+            (&none, &[own], true, closed),
+            (&none, &[own, private, name], true, Some("Loopback Loopback 3")),
             (&none, &[private, public], true, None),
-            (&secret, &[private, public, name], false, Some(Reach::Loopback)),
-            (&insecure, &[public], false, Some(Reach::Any)),
+            (&linked, &[private], false, Some("Loopback Private 0")),
+            (&linked, &[private], true, Some("Loopback Private 1")),
+            (&linked, &[public], false, None),
+            (&secret, &[private, public, name], false, closed),
+            (&secret, &[private], true, closed),
+            (&insecure, &[public], false, Some("Any Any 0")),
             (&certified(&insecure), &[], false, None),
             (&certified(&none), &[own, private], true, None),
-            (&certified(&secret), &[private], true, Some(Reach::Loopback)),
-            (&image, &[], false, Some(Reach::Private)),
-            (&image, &[name], false, None),
-            (&image_with_secret, &[name], false, Some(Reach::Private)),
+            (&certified(&linked), &[], false, None),
+            (&certified(&secret), &[private], true, closed),
+            (&plain, &[], false, Some("Private Loopback 0")),
+            (&plain, &[name], false, None),
+            (&plain_with_secret, &[name], false, Some("Private Loopback 0")),
         ] {
             let node_addresses: Vec<Address> =
                 node_addresses.iter().map(|text| Address::parse(text).unwrap()).collect();
             let access = args.resolved(&node_addresses.iter().collect::<Vec<_>>(), is_from_alias);
-            let reach = access.as_ref().ok().map(|access| access.plain_from.reach());
-            assert_eq!(reach, expected, "{args:?} {node_addresses:?} {is_from_alias}");
+            let found = access.as_ref().ok().map(|access| {
+                let Admission { plain_from, links_from, trusted_nodes, .. } = &access.admission;
+                format!("{:?} {:?} {}", plain_from.reach(), links_from.reach(), trusted_nodes.len())
+            });
+            assert_eq!(found.as_deref(), expected, "{args:?} {node_addresses:?} {is_from_alias}");
             if let Err(misuse) = access {
                 assert!(misuse.0.contains("--secret-file"), "{misuse}");
             }
         }
+    }
+
+    #[test]
+    fn a_certificate_lets_no_other_machine_in_without_a_token_unless_an_option_does() {
+        let anonymous_from = |insecure, anonymous_from| {
+            let clients = ClientArgs {
+                tls_cert: Some("node.pem".into()),
+                plain_http_from: Some(Reach::Private.into()),
+                anonymous_from,
+                ..ClientArgs::default()
+            };
+            let args = AccessArgs { insecure, clients, ..AccessArgs::default() };
+            args.resolved(&[], false).unwrap().admission.anonymous_from.unwrap().reach()
+        };
+        assert_eq!(anonymous_from(false, None), Reach::Loopback);
+        assert_eq!(anonymous_from(false, Some(Reach::Private.into())), Reach::Private);
+        assert_eq!(anonymous_from(true, None), Reach::Any);
     }
 }

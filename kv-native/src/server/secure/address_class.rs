@@ -61,7 +61,7 @@ fn is_own_address(address: IpAddr) -> bool {
     UdpSocket::bind((address, any_free_port)).is_ok()
 }
 
-/// The clients that `--plain-http-from` lets in.
+/// The machines that an option such as `--plain-http-from` lets in. The default is only this one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sources {
     /// All clients up to this distance are let in.
@@ -85,6 +85,12 @@ impl Sources {
     }
 }
 
+impl Default for Sources {
+    fn default() -> Self {
+        Reach::Loopback.into()
+    }
+}
+
 impl From<Reach> for Sources {
     fn from(reach: Reach) -> Self {
         Self { reach, ranges: Vec::new() }
@@ -95,7 +101,7 @@ impl FromStr for Sources {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let mut sources = Self::from(Reach::Loopback);
+        let mut sources = Self::default();
         for part in text.split(',').map(str::trim) {
             let ignore_case = false;
             if let Ok(reach) = Reach::from_str(part, ignore_case) {

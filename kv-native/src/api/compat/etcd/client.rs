@@ -43,8 +43,7 @@ pub(super) struct Client {
     /// Whether the client would rather fail than wait while the node knows no leader.
     pub(super) needs_leader: bool,
     pub(super) uses_tls: bool,
-    /// Whether the client needs a token even while the cluster requires none. That is so for a remote client without a
-    /// valid certificate, if the node was started with `--tls-client-ca`.
+    /// Whether the client needs a token even while the cluster requires none. The options of the node decide that.
     pub(super) needs_token: bool,
 }
 
@@ -53,7 +52,8 @@ impl Client {
         let is_set = |name| request.headers().get(name).is_some_and(|value| value == "true");
         let peer = request.extensions().get::<ConnectInfo<Peer>>();
         Self {
-            needs_token: peer.is_some_and(|peer| needs_token(&app, peer, request.headers())),
+            needs_token: peer
+                .is_some_and(|peer| needs_token(&app.security, peer, request.headers())),
             service: app.service,
             needs_leader: is_set("hasleader") || is_set("grpc-metadata-hasleader"),
             uses_tls: peer.is_some_and(|peer| *peer.connection.channel() != Channel::Plain),

@@ -171,7 +171,8 @@ pub(super) async fn authenticate(
     client: Client,
     request: AuthenticateRequest,
 ) -> Result<AuthenticateResponse, Status> {
-    if !requires_tokens(&client)? {
+    // After this refusal, clients of etcd go on without a token. So a user must log in, to have only their own rights.
+    if !requires_tokens(&client)? && !client.service.users().exists(&request.name) {
         return Err(error::AUTH_OFF.into());
     }
     let token =
@@ -186,8 +187,8 @@ pub(super) async fn auth_status(client: Client, _: Empty) -> Result<AuthStatusRe
     })
 }
 
-/// Whether this client needs a token. Even while the cluster requires none, a remote client needs one if the node
-/// expects client certificates and the client has no valid one.
+/// Whether this client needs a token. Even while the cluster requires none, the node may require one from
+/// other machines.
 fn requires_tokens(client: &Client) -> Result<bool, Status> {
     Ok(client.service.users().are_required().map_err(grpc_status)? || client.needs_token)
 }

@@ -28,9 +28,10 @@ use crate::local::processes_using;
 use crate::server::config::NodeArgs;
 
 /// The environment variables that a node inherits unchanged. It gets no others, except those in the next list.
-const INHERITED_VARIABLES: [&str; 8] = [
+const INHERITED_VARIABLES: [&str; 9] = [
     "KV_ALLOW_HOST",
     "KV_ALLOW_ORIGIN",
+    "KV_ANONYMOUS_FROM",
     "KV_INSECURE",
     "KV_LOG",
     "KV_PARTITIONS",
