@@ -64,13 +64,10 @@ async fn read_writes(
 ) -> Result<Vec<ImportWrite>, Failure> {
     let writes = batch::parse(
         &body::batch(call, body).await?,
+        batch::LengthMax::Import(OPERATIONS_MAX),
         |import: Import| import.operations,
         |operation| Ok(write_of(operation)),
     )?;
-    if OPERATIONS_MAX < writes.len() {
-        return Err(invalid_body(&format!("an import has at most {OPERATIONS_MAX} operations")));
-    }
-
     check_writes(&writes, keyspace)?;
     Ok(writes)
 }

@@ -26,6 +26,9 @@ use crate::server::truncate;
 /// The most objects, fields and items in a JSON body. No operation needs more than 16.
 const JSON_ITEMS_MAX: usize = 16 * STEPS_MAX;
 
+/// The most bytes outside of printable ASCII in a JSON body. Only names and passwords may have any.
+const JSON_NON_ASCII_BYTES_MAX: usize = 64 << 10;
+
 /// The most messages in a JSON body.
 const JSON_MESSAGES_MAX: usize = 128;
 
@@ -132,6 +135,14 @@ pub(super) fn json(type_name: &str, body: &[u8]) -> Result<Vec<Encoded>, Status>
     let items = body.iter().filter(|byte| matches!(byte, b'{' | b',')).count();
     if items > JSON_ITEMS_MAX {
         return Err(error::TOO_MANY_OPERATIONS.into());
+    }
+
+    // The parser's error quotes a string in the wrong place whole, and escapes such bytes with up to six. Base64 has
+    // none of them.
+    let escaped_bytes = body.iter().filter(|byte| **byte > b'~').count();
+    if escaped_bytes > JSON_NON_ASCII_BYTES_MAX {
+        let problem = "the body has too much text that is not base64".into();
+        return Err(decoding_error(Code::InvalidArgument, problem));
     }
 
     let mut messages = Vec::new();

@@ -13,6 +13,7 @@ use kv_core::model::error::Code;
 use serde::de::DeserializeOwned;
 use tonic::Status;
 
+use crate::api::http::json::check_strings;
 use crate::server::connections;
 use crate::server::limits::{Reservation, Shortage, with_copies};
 
@@ -260,8 +261,10 @@ impl<T: DeserializeOwned> ListParser<T> {
     /// Parses the element whose text is complete.
     fn parse_element(&mut self) -> Result<(), Refusal> {
         self.parsed_count += 1;
-        let element = serde_json::from_slice(&self.unfinished)
-            .map_err(|error| malformed(format!("element {}: {error}", self.parsed_count)))?;
+        let refuse = |problem| malformed(format!("element {}: {problem}", self.parsed_count));
+        check_strings(&self.unfinished).map_err(refuse)?;
+        let element =
+            serde_json::from_slice(&self.unfinished).map_err(|error| refuse(error.to_string()))?;
         self.parsed_elements.push(element);
         self.unfinished.clear();
         Ok(())

@@ -3,14 +3,14 @@
 use axum::Json;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
-use kv_core::model::request::eventual::{Basis, KeyWrite};
+use kv_core::model::request::eventual::{BATCH_KEYS_MAX, Basis, KeyWrite};
 use kv_core::model::time::Micros;
 use kv_core::model::version::Context;
 
 use super::options::Options;
 use super::{Dots, add_receipt, dot_text};
 use crate::api::http::{Failure, HttpCall, WriteErrors, body};
-use crate::api::v1::batch::{key_of, parse, value_of};
+use crate::api::v1::batch::{LengthMax, key_of, parse, value_of};
 use crate::api::v1::bodies::eventual::{EventualBatch, EventualBatchWritten, EventualOperation};
 use crate::api::v1::params;
 use crate::service::eventual::Written;
@@ -37,6 +37,7 @@ pub(super) async fn batch(call: HttpCall, body: Body) -> Result<Response, Failur
     let options = Options::of(&call)?;
     let writes = parse(
         &body::batch(&call, body).await?,
+        LengthMax::Batch(BATCH_KEYS_MAX),
         |batch: EventualBatch| batch.operations,
         EventualOperation::into_write,
     )?;

@@ -6,13 +6,13 @@ use axum::Json;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use kv_core::model::id::Revision;
-use kv_core::model::request::strong::{Action, Condition, WriteOperation};
+use kv_core::model::request::strong::{Action, Condition, OPERATIONS_MAX, WriteOperation};
 use kv_core::model::time::Micros;
 
 use super::options::Options;
 use super::{WriteKind, receipt, session, write_failed};
 use crate::api::http::{Failure, HttpCall, WriteErrors, body};
-use crate::api::v1::batch::{key_of, parse, value_of};
+use crate::api::v1::batch::{LengthMax, key_of, parse, value_of};
 use crate::api::v1::bodies::strong::{
     Expected, KeyState, StrongBatch, StrongBatchWritten, StrongOperation,
 };
@@ -63,7 +63,8 @@ pub(super) async fn batch(call: HttpCall, body: Body) -> Result<Response, Failur
 
 /// Parses the operations in a body.
 fn operations_of(body: &[u8]) -> Result<Vec<WriteOperation>, Failure> {
-    parse(body, |batch: StrongBatch| batch.operations, StrongOperation::into_write)
+    let length_max = LengthMax::Batch(OPERATIONS_MAX);
+    parse(body, length_max, |batch: StrongBatch| batch.operations, StrongOperation::into_write)
 }
 
 impl StrongOperation {

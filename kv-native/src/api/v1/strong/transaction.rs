@@ -21,6 +21,7 @@ use kv_core::model::time::Micros;
 
 use super::options::Options;
 use super::{invalid_body, leases, parse_body, session};
+use crate::api::http::json::Shape;
 use crate::api::http::{Answer, Failure, HttpCall, WriteErrors, body};
 use crate::api::v1::batch::value_of;
 use crate::api::v1::bodies::EncodedKey;
@@ -31,8 +32,15 @@ use crate::api::v1::bodies::transaction::{
 use crate::api::v1::params;
 use crate::service::Error;
 
-/// The most containers, that is, JSON objects and lists, in a body. No step needs more than five.
-const CONTAINERS_MAX: usize = 5 * STEPS_MAX;
+/// The most containers, that is, JSON objects and lists, in a body. No step needs more than five, nor does the
+/// transaction itself.
+const CONTAINERS_MAX: usize = 5 * (STEPS_MAX + 1);
+
+/// How many transactions may be nested in the outermost one, each in the one before.
+const LEVELS_MAX: usize = 40;
+
+/// How many containers may enclose each other: three for each level, and four around the fields of an outermost step.
+const CONTAINER_DEPTH_MAX: usize = 3 * LEVELS_MAX + 4;
 
 /// The memory that each object or list may take once it is parsed.
 const BYTES_PER_CONTAINER: u64 = 1_024;
@@ -86,47 +94,41 @@ pub(super) async fn transact(call: HttpCall, body: Body) -> Answer<StrongOutcome
 
 /// Parses a body. Short steps take far more memory than their text, so that memory is reserved first.
 async fn parse(call: &HttpCall, body: &[u8]) -> Result<Transaction, Failure> {
-    let containers = count_containers(body);
-    if CONTAINERS_MAX < containers {
+    let shape = Shape::of(body);
+    if CONTAINERS_MAX < shape.containers {
         let message = format!(
             "a transaction may have at most {STEPS_MAX} steps and compares; nothing was changed. Split it"
         );
         return Err(Failure::new(Code::InvalidBatch, message));
     }
+    if CONTAINER_DEPTH_MAX < shape.depth {
+        return Err(invalid_body(&nested_too_deeply()));
+    }
+    shape.check_strings().map_err(|problem| invalid_body(&problem))?;
 
     call.service
         .reservation()
-        .grow(BYTES_PER_CONTAINER * containers as u64)
+        .grow(BYTES_PER_CONTAINER * shape.containers as u64)
         .await
         .map_err(Error::from)?;
-    transaction_of(parse_body(body, EXAMPLE)?).map_err(|message| invalid_body(&message))
+    transaction_of(parse_body(body, EXAMPLE)?, LEVELS_MAX).map_err(|message| invalid_body(&message))
 }
 
-/// The number of objects and lists in JSON.
-fn count_containers(json: &[u8]) -> usize {
-    let mut bytes = json.iter();
-    let mut is_in_string = false;
-    let mut count = 0;
-    while let Some(byte) = bytes.next() {
-        match byte {
-            b'\\' => {
-                // Skip the escaped character.
-                bytes.next();
-            }
-            b'"' => is_in_string = !is_in_string,
-            b'{' | b'[' if !is_in_string => count += 1,
-            _ => {}
-        }
-    }
-    count
+fn nested_too_deeply() -> String {
+    format!("a transaction may nest at most {LEVELS_MAX} levels of others")
 }
 
-fn transaction_of(body: StrongTransaction) -> Result<Transaction, String> {
+/// Converts a transaction, in which `levels` further levels may be nested.
+fn transaction_of(body: StrongTransaction, levels: usize) -> Result<Transaction, String> {
     let compares = body.compares.into_iter().map(compare_of).collect::<Result<_, _>>()?;
-    Ok(Transaction::branch(compares, steps_of(body.then)?, steps_of(body.otherwise)?))
+    Ok(Transaction::branch(
+        compares,
+        steps_of(body.then, levels)?,
+        steps_of(body.otherwise, levels)?,
+    ))
 }
 
-fn steps_of(steps: Vec<StrongStep>) -> Result<Transaction, String> {
+fn steps_of(steps: Vec<StrongStep>, levels: usize) -> Result<Transaction, String> {
     let mut all = Vec::new();
     for StrongStep { get, put, touch, delete, transaction } in steps {
         match (get, put, touch, delete, transaction) {
@@ -144,7 +146,10 @@ fn steps_of(steps: Vec<StrongStep>) -> Result<Transaction, String> {
                 let keys = keys_of(key, prefix, start, end)?;
                 all.push(Step::Delete { keys, previous: detail_of_replaced(previous) });
             }
-            (None, None, None, None, Some(nested)) => all.extend(transaction_of(nested)?.0),
+            (None, None, None, None, Some(nested)) => {
+                let levels = levels.checked_sub(1).ok_or_else(nested_too_deeply)?;
+                all.extend(transaction_of(nested, levels)?.0);
+            }
             _ => {
                 return Err(
                     "a step needs exactly one of get, put, touch, delete and transaction".into()
@@ -269,14 +274,4 @@ fn nest_results(mut steps: &[Branches], effects: &mut IntoIter<Effect>) -> Vec<S
         steps = rest;
     }
     all
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn braces_in_strings_are_not_counted() {
-        assert_eq!(count_containers(br#"{"then": [{"get": {"key": "{a}\"[\\"}}, {}]}"#), 5);
-    }
 }
