@@ -4,6 +4,8 @@
 #[cfg(target_os = "linux")]
 mod attacker;
 #[cfg(target_os = "linux")]
+mod bodies;
+#[cfg(target_os = "linux")]
 mod http2;
 #[cfg(target_os = "linux")]
 mod large;
@@ -13,6 +15,8 @@ mod lasting;
 pub(crate) mod memory;
 #[cfg(target_os = "linux")]
 mod outsiders;
+#[cfg(target_os = "linux")]
+mod reads;
 #[cfg(target_os = "linux")]
 mod sockets;
 

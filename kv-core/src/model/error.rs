@@ -74,6 +74,7 @@ impl RequestError {
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self {
+            Self::Unavailable(Unavailable::ReplyTooLarge { .. }) => false,
             Self::Unavailable(_) | Self::Busy | Self::Full => true,
             Self::Invalid(_) | Self::Conflict(_) | Self::Denied(_) | Self::Unknown(_) => false,
         }

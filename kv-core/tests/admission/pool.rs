@@ -10,7 +10,7 @@ fn user(name: &str) -> Client {
 }
 
 fn demand(name: &str, amount: u64) -> Demand {
-    Demand { client: user(name), amount, already_held: 0 }
+    Demand { client: user(name), amount, already_held: 0, stalls: true }
 }
 
 /// Sends a request at a time, which is also its name.
@@ -118,4 +118,22 @@ fn the_addresses_of_one_ipv6_network_are_one_client() {
     assert_eq!(at("2001:db8::1"), at("2001:db8::ffff:2"));
     assert_ne!(at("2001:db8::1"), at("2001:db8:0:1::1"));
     assert_eq!(at("::ffff:10.0.0.1"), at("10.0.0.1"));
+}
+
+#[test]
+fn requests_that_fill_their_share_and_all_need_more_do_not_wait_for_each_other() {
+    for stalls in [true, false] {
+        let mut pool = Pool::new(100);
+        assert!((0..3).all(|_| pool.try_take(&demand("a", 16))));
+        let more = Demand { already_held: 16, stalls, ..demand("a", 10) };
+
+        assert_eq!(pool.take(&more, WAIT, Mono(0), || 0), Decision::Queued);
+        assert_eq!(pool.take(&more, WAIT, Mono(1), || 1), Decision::Queued);
+        assert_eq!(pool.try_take(&more), stalls);
+        if stalls {
+            assert!(pool.serve().is_empty(), "only one request at a time exceeds the share");
+            assert_eq!(give_back(&mut pool, "a", 26), [1]);
+            assert_eq!(give_back(&mut pool, "a", 26), [0]);
+        }
+    }
 }

@@ -22,6 +22,8 @@ pub(crate) enum Error {
 
     /// The values of a write have more than `limit` bytes together.
     ValueTooLarge { limit: u64 },
+    /// The request needs more memory than the node gives to one.
+    OverBudget,
     /// The condition of an operation, counted from 0, does not hold. Its key has the revision `found`, or is absent.
     ConditionNotMet { operation: u32, found: Option<Revision> },
     /// A session token is malformed, or was issued to another user.
@@ -70,6 +72,7 @@ impl Error {
             Self::Request(error) => error.code(),
             Self::UnexpectedReply | Self::System(_) => Code::Internal,
             Self::ValueTooLarge { .. } => Code::ValueTooLarge,
+            Self::OverBudget => Code::BodyTooLarge,
             Self::ConditionNotMet { .. } => Code::ConditionFailed,
             Self::InvalidSession => Code::InvalidHeader,
             Self::InvalidContext(_) => Code::InvalidContext,
@@ -130,8 +133,11 @@ impl From<End> for Error {
 }
 
 impl From<Shortage> for Error {
-    fn from(_: Shortage) -> Self {
-        Self::Request(RequestError::Busy)
+    fn from(shortage: Shortage) -> Self {
+        match shortage {
+            Shortage::Busy => Self::Request(RequestError::Busy),
+            Shortage::TooLarge => Self::OverBudget,
+        }
     }
 }
 
@@ -149,6 +155,7 @@ impl fmt::Display for Error {
             Self::UnexpectedReply => "internal error: unexpected reply; the request may have taken effect, so retry only if repeating it is harmless",
             Self::System(reason) => reason,
             Self::ValueTooLarge { limit } => return write!(f, "the value is larger than value_bytes_max ({limit} bytes); nothing was changed. Store it in parts or raise the setting"),
+            Self::OverBudget => Shortage::TooLarge.message(),
             Self::ConditionNotMet { found: None, .. } => "the condition is not met: the key does not exist; nothing was changed",
             Self::ConditionNotMet { found: Some(Revision(found)), .. } => return write!(f, "the condition is not met: the key has revision {found}; nothing was changed"),
             Self::InvalidSession => "the KV-Session is invalid; nothing was changed. Send it exactly as POST /v1/strong/sessions returned it to this user, or open a new session if the password has changed",

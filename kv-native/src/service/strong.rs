@@ -117,7 +117,8 @@ impl Strong<'_> {
         if let Err(Error::Request(RequestError::Conflict(Conflict::TooMuchData))) = result
             && let Some(transaction) = read_only_copy
         {
-            return Box::pin(large_reads::transact(self, &transaction, freshness, timeout)).await;
+            let read = || large_reads::transact(self, &transaction, freshness, timeout);
+            return self.service.handle.in_steps(read).await;
         }
         result
     }

@@ -76,8 +76,8 @@ codes! {
     /// A value is larger than `value_bytes_max`.
     /// Split the value, or raise the setting.
     ValueTooLarge,
-    /// The body is larger than this path allows.
-    /// Send less at a time.
+    /// The body is larger than this path allows, or the answer larger than the node's memory does.
+    /// Send less, or ask for less, at a time.
     BodyTooLarge,
     /// The body is compressed.
     /// Send it without `Content-Encoding`.

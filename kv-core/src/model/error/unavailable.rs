@@ -210,7 +210,7 @@ impl Unavailable {
             | Self::ReplicaMissing { .. }
             | Self::ShardDown => Code::NoQuorum,
             Self::DependenciesMissing => Code::DependenciesMissing,
-            Self::ReplyTooLarge { .. } => Code::Busy,
+            Self::ReplyTooLarge { .. } => Code::BodyTooLarge,
             Self::JustRestarted { .. } | Self::UsersOutdated | Self::Refilling => Code::CatchingUp,
             Self::NoShards | Self::NoMetadataLeader | Self::UsersUnconfirmed => Code::NoLeader,
             Self::NotOwner | Self::MoveFinishing => Code::Moving,

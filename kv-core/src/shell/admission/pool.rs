@@ -4,7 +4,8 @@
 //!
 //! 1. A client's *share* is limited: it never holds more than remains free. So one busy client gets half, two get a
 //!    third each, and a newcomer always finds some (dynamic thresholds, after Choudhury and Hahne, 1998). Only a
-//!    client's sole request may exceed the share, so that a large request can run at all.
+//!    client's sole request may exceed the share, so that a large request can run at all. Its *stalled* requests, which
+//!    hold something and wait for more, do not count. Otherwise, they could fill the share and all wait for each other.
 //! 2. A request that does not fit may wait in its client's queue, which absorbs bursts. But if that queue does not
 //!    drain, the client sends more than can be done. Its further requests are then refused at once (after Nichols and
 //!    Jacobson's `CoDel`, 2012).
@@ -51,6 +52,8 @@ pub struct Demand {
     pub amount: u64,
     /// How much the same request holds already, if it comes back for more. Zero for a new request.
     pub already_held: u64,
+    /// Whether the whole request stands still while this demand waits. Not so if it has several demands at once.
+    pub stalls: bool,
 }
 
 /// What becomes of a request that may wait.
@@ -86,15 +89,25 @@ struct Queue<W> {
     requests: VecDeque<WaitingRequest<W>>,
 }
 
-/// A waiting request. `amount` and `already_held` are those of its [`Demand`].
+/// A waiting request. `amount`, `already_held` and `stalls` are those of its [`Demand`].
 #[derive(Clone, Debug)]
 struct WaitingRequest<W> {
     amount: u64,
     already_held: u64,
+    stalls: bool,
     since: Mono,
     /// The total amount of the requests that have overtaken this one while it was the first in its queue.
     overtaken_by: u64,
     handle: W,
+}
+
+/// What some requests of a client hold when one of them asks for more.
+#[derive(Clone, Copy)]
+struct Held {
+    /// What the request that asks holds.
+    own: u64,
+    /// What the other, stalled requests hold.
+    stalled: u64,
 }
 
 impl Client {
@@ -152,7 +165,10 @@ impl<W> Pool<W> {
 
     /// Takes an amount if it fits now.
     pub fn try_take(&mut self, demand: &Demand) -> bool {
-        self.take_if_allowed(&demand.client, demand.amount, demand.already_held, ALL_QUEUES)
+        let queue = self.queues.iter().find(|queue| queue.client == demand.client);
+        let stalled = queue.map_or(0, |queue| held_by_stalled(queue.requests.iter()));
+        let held = Held { own: demand.already_held, stalled };
+        self.take_if_allowed(&demand.client, demand.amount, held, ALL_QUEUES)
     }
 
     /// Like [`Self::try_take`], but queues the request if it does not fit. `wait` is how long it may stay in the queue.
@@ -199,7 +215,7 @@ impl<W> Pool<W> {
     }
 
     fn enqueue(&mut self, demand: &Demand, now: Mono, handle: W) {
-        let Demand { ref client, amount, already_held } = *demand;
+        let Demand { ref client, amount, already_held, stalls } = *demand;
         let requests = self.queue_of(client);
         let position = if already_held > 0 {
             // A request that already holds something goes first, because it gives that back only once it is done.
@@ -210,7 +226,8 @@ impl<W> Pool<W> {
             overtaken.unwrap_or(requests.len())
         };
 
-        let waiting = WaitingRequest { amount, already_held, since: now, overtaken_by: 0, handle };
+        let waiting =
+            WaitingRequest { amount, already_held, stalls, since: now, overtaken_by: 0, handle };
         requests.insert(position, waiting);
     }
 
@@ -293,13 +310,13 @@ impl<W> Pool<W> {
             // An empty queue is dropped.
             let Some(first) = queue.requests.front_mut() else { continue };
             first.amount = weigh(&first.handle, first.amount);
+            let amount = first.amount;
 
-            let is_served =
-                self.take_if_allowed(&queue.client, first.amount, first.already_held, index);
+            let is_served = self.take_if_allowed(&queue.client, amount, queue.held(), index);
             if is_served {
-                let WaitingRequest { amount, already_held, handle, .. } =
+                let WaitingRequest { already_held, stalls, handle, .. } =
                     queue.requests.pop_front().expect("the queue has a first request");
-                let demand = Demand { client: queue.client.clone(), amount, already_held };
+                let demand = Demand { client: queue.client.clone(), amount, already_held, stalls };
                 served.push((demand, handle));
                 // The client goes to the back, so the others get their turn first.
                 self.queues.push_back(queue);
@@ -332,19 +349,19 @@ impl<W> Pool<W> {
         &mut self,
         client: &Client,
         amount: u64,
-        already_held: u64,
+        held: Held,
         queues_ahead: usize,
     ) -> bool {
         let Some(left) = self.capacity.checked_sub(self.used + amount) else { return false };
         // Rule 1: afterwards, the client must not hold more than is left. In a pool of 100, a client that holds 40 and
         // is alone may take 10 more, but not 11.
-        let exceeds_share = self.held.get(client).is_some_and(|held| held + amount > left);
-        if exceeds_share && !self.is_sole_request(client, already_held) {
+        let exceeds_share = self.held.get(client).is_some_and(|total| total + amount > left);
+        if exceeds_share && !self.is_sole_request(client, held) {
             return false;
         }
 
         // A request that already holds something never yields, because it holds what the others wait for.
-        if already_held == 0 && self.must_yield(client, amount, queues_ahead) {
+        if held.own == 0 && self.must_yield(client, amount, queues_ahead) {
             return false;
         }
 
@@ -357,9 +374,9 @@ impl<W> Pool<W> {
         true
     }
 
-    /// Whether a request that holds `already_held` is the only request of its client that holds anything.
-    fn is_sole_request(&self, client: &Client, already_held: u64) -> bool {
-        let held_by_other_requests = self.held_by(client).saturating_sub(already_held);
+    /// Whether a request is the only one of its client that holds anything, apart from stalled ones.
+    fn is_sole_request(&self, client: &Client, held: Held) -> bool {
+        let held_by_other_requests = self.held_by(client).saturating_sub(held.own + held.stalled);
         let long_lived = self.long_lived.get(client).copied().unwrap_or(0);
         // Long-lived amounts do not count as requests. But if they take more than a quarter of the pool, they do.
         // Otherwise, they and the sole request together could leave nothing for other clients.
@@ -381,10 +398,25 @@ impl<W> Pool<W> {
             if queue.client == *client {
                 !first.lets_overtake(amount)
             } else {
-                self.is_sole_request(&queue.client, first.already_held)
+                self.is_sole_request(&queue.client, queue.held())
             }
         })
     }
+}
+
+impl<W> Queue<W> {
+    /// What the first request holds, and the stalled ones behind it.
+    fn held(&self) -> Held {
+        let mut requests = self.requests.iter();
+        let own = requests.next().map_or(0, |first| first.already_held);
+        Held { own, stalled: held_by_stalled(requests) }
+    }
+}
+
+/// What the stalled requests of a queue hold together. Those that hold anything come first.
+fn held_by_stalled<'a, W: 'a>(requests: impl Iterator<Item = &'a WaitingRequest<W>>) -> u64 {
+    let holders = requests.take_while(|request| request.already_held > 0);
+    holders.filter(|request| request.stalls).map(|request| request.already_held).sum()
 }
 
 impl<W> WaitingRequest<W> {

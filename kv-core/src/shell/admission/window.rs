@@ -113,8 +113,12 @@ impl<W> Window<W> {
         waiter: impl FnOnce() -> W,
     ) -> Decision<Place> {
         let cost = Cost::of(&ticket, self.expected_reply_bytes);
-        let demand =
-            Demand { client: client.clone(), amount: cost.room(&self.allowance), already_held: 0 };
+        let demand = Demand {
+            client: client.clone(),
+            amount: cost.room(&self.allowance),
+            already_held: 0,
+            stalls: true,
+        };
         let queued = || Queued { cost, ticket, waiter: waiter() };
         // A request that the node has worked on is not refused like a new one, because that would waste the work.
         let decision = if ticket.is_continued {

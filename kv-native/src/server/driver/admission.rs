@@ -33,6 +33,9 @@ pub(crate) const WATCH_BYTES: u64 = memory_for(REPLY_LIMIT_MIN);
 /// requests at a time, and the others wait.
 static LIST_KEY_PERMITS: Semaphore = Semaphore::const_new(256);
 
+/// For how many request timeouts a read in steps may wait for its memory.
+const STEPS_WAIT_IN_TIMEOUTS: u32 = 5;
+
 type Answer = Result<Reply, RequestError>;
 
 impl Handle {
@@ -54,7 +57,10 @@ impl Handle {
             // The caller encodes the reply next. Large replies take turns at that, so that small ones can pass.
             self.shared.large_replies.wait(result.as_ref().map_or(0, Reply::bytes)).await;
 
-            if let Some(Gate { keyspace: Some(keyspace), kind }) = attempts.gate() {
+            // A read that starts over has not failed.
+            if let Some(Gate { keyspace: Some(keyspace), kind }) = attempts.gate()
+                && (result.is_ok() || !self.reservation.must_start_over())
+            {
                 let operation = match kind {
                     Kind::Read => OperationLabel::Read,
                     Kind::Write | Kind::Renewal | Kind::Transaction => OperationLabel::Write,
@@ -65,6 +71,15 @@ impl Handle {
             }
             result
         }
+    }
+
+    /// Runs a read that collects its answer [in steps](crate::server::limits::Reservation::in_steps).
+    pub(crate) async fn in_steps<T, E, Read>(&self, read: impl Fn() -> Read) -> Result<T, E>
+    where
+        Read: Future<Output = Result<T, E>>,
+    {
+        let wait = self.default_time_limit() * STEPS_WAIT_IN_TIMEOUTS;
+        Box::pin(self.reservation.in_steps(wait, read)).await
     }
 
     /// Makes attempts until one succeeds, or no further one is allowed.
@@ -91,6 +106,9 @@ impl Handle {
                 Ok(())
             };
             let has_memory = reserved.is_ok();
+            if !has_memory && self.reservation.must_start_over() {
+                return Err(RequestError::Busy);
+            }
             let result = match reserved {
                 Ok(()) => self.ask_in_window(attempts).await,
                 Err(error) => Err(error),

@@ -36,6 +36,11 @@ pub(crate) struct Permit {
 #[derive(Debug)]
 pub(crate) struct LongLivedPermit(Permit);
 
+/// The demand of a request that holds nothing yet.
+pub(super) fn first_demand(client: &Client, amount: u64) -> Demand {
+    Demand { client: client.clone(), amount, already_held: NOTHING_HELD, stalls: true }
+}
+
 impl Pool {
     pub(crate) fn new(capacity: u64) -> Arc<Self> {
         Arc::new(Self(Mutex::new(State::new(capacity))))
@@ -52,7 +57,7 @@ impl Pool {
         client: &Client,
         wait: Duration,
     ) -> Option<Permit> {
-        self.take(client, 1, NOTHING_HELD, wait).await
+        self.take(first_demand(client, 1), wait).await
     }
 
     /// Takes an amount if it fits now. `already_held` is what the same request has taken before. The pool needs that
@@ -63,20 +68,14 @@ impl Pool {
         amount: u64,
         already_held: u64,
     ) -> Option<Permit> {
-        let demand = Demand { client: client.clone(), amount, already_held };
+        let demand = Demand { already_held, ..first_demand(client, amount) };
         let is_taken = lock(&self.0).try_take(&demand);
         if is_taken { Some(self.permit(demand)) } else { None }
     }
 
     /// Like [`Self::try_take`], but waits for at most `wait`.
-    pub(crate) async fn take(
-        self: &Arc<Self>,
-        client: &Client,
-        amount: u64,
-        already_held: u64,
-        wait: Duration,
-    ) -> Option<Permit> {
-        let demand = Demand { client: client.clone(), amount, already_held };
+    pub(crate) async fn take(self: &Arc<Self>, demand: Demand, wait: Duration) -> Option<Permit> {
+        let client = &demand.client;
         let wait = micros(wait);
 
         // If the wait times out or this future is dropped, `waiting` takes the request out of the queue. The request is
@@ -86,13 +85,13 @@ impl Pool {
 
         // The core calls `begin` only if it queues the request.
         let decision = lock(&self.0).take(&demand, wait, now(), || waiting.begin());
-        waiting.end(decision.map(|()| self.permit(demand)), wait).await
+        waiting.end(decision.map(|()| self.permit(demand.clone())), wait).await
     }
 
     /// Takes an amount whether or not it fits. This accounts for something that exists already.
     pub(crate) fn force(self: &Arc<Self>, client: &Client, amount: u64) -> Permit {
         lock(&self.0).force(client, amount);
-        self.permit(Demand { client: client.clone(), amount, already_held: NOTHING_HELD })
+        self.permit(first_demand(client, amount))
     }
 
     pub(crate) fn used(&self) -> u64 {
@@ -176,7 +175,7 @@ mod tests {
         let client = Client::Own;
         let permit = pool.try_take(&client, 1, 0);
         let mut waiting =
-            [(); 3].map(|()| Box::pin(pool.take(&client, 1, 0, Duration::from_secs(3_600))));
+            [(); 3].map(|()| Box::pin(pool.take_one(&client, Duration::from_secs(3_600))));
         assert!(waiting.iter_mut().all(|request| request.now_or_never().is_none()));
         let [queued, served, last] = waiting;
         drop((queued, permit, served));

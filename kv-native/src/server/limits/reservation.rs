@@ -10,6 +10,10 @@
 //! A request may have two thirds of the pool. But whatever is stored must be readable, so a single reply may need more.
 //! With a pool of 90 MB, a reply that needs 100 MB waits until it gets 60 MB. It then *overdraws* the other 40 MB: they
 //! are counted although they are not free. All other large requests wait until the reply has left.
+//!
+//! A read that collects its answer in [steps] never waits for more memory while it holds some.
+
+mod steps;
 
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -17,8 +21,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kv_core::cluster::health::NearLimit;
+use kv_core::shell::admission::Demand;
 
-use super::pool::LongLivedPermit;
+use self::steps::Steps;
+use super::pool::{LongLivedPermit, first_demand};
 use super::{Cause, Claim, Class, Client, Limits, Permit};
 use crate::server::mutex::lock;
 
@@ -63,6 +69,10 @@ struct State {
     permit: Option<Permit>,
     /// While [`Reservation::in_group`] runs, a lower limit on the bytes from the pool.
     group_max: Option<u64>,
+    /// Set while [`Reservation::in_steps`] runs.
+    steps: Option<Steps>,
+    /// The part of `permit` that was taken in advance for later steps, and is not in use yet.
+    spare: u64,
 }
 
 /// The memory that a watch keeps while it exists.
@@ -75,11 +85,11 @@ pub(crate) struct WatchMemory {
 /// Where further bytes of a reservation come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Source {
-    /// The bytes were included in the slot, and now count as used.
+    /// The bytes were included in the slot or were spare, and now count as used.
     Included,
-    /// The bytes must still be taken from the pool, from which the reservation already has `held` bytes. The pool needs
-    /// that number, because a client's only request may exceed the client's share.
-    Pool { held: u64 },
+    /// The `missing` bytes must still be taken from the pool, from which the reservation already has `held` bytes. The
+    /// pool needs that number, because a client's only request may exceed the client's share.
+    Pool { held: u64, missing: u64 },
 }
 
 /// Why a reservation cannot grow. It is unchanged.
@@ -167,7 +177,7 @@ impl Reservation {
         // requests end soon, but other watches do not.
         let already_held = 0;
         if let Some(share) = watches.try_take(self.client(), bytes, already_held)
-            && let Some(permit) = memory.take(self.client(), bytes, already_held, MEMORY_WAIT).await
+            && let Some(permit) = memory.take(first_demand(self.client(), bytes), MEMORY_WAIT).await
         {
             return Some(WatchMemory { _share: share, _memory: permit.into_long_lived() });
         }
@@ -225,8 +235,11 @@ impl Reservation {
     pub(crate) async fn grow(&self, bytes: u64) -> Result<(), Shortage> {
         let grown = match self.use_included_or_check_limit(bytes) {
             Ok(Source::Included) => return Ok(()),
-            Ok(Source::Pool { held }) => {
-                match self.limits().memory.take(self.client(), bytes, held, MEMORY_WAIT).await {
+            Ok(Source::Pool { held, missing }) if self.holds_earlier_steps() => {
+                return self.grow_or_start_over(held, missing);
+            }
+            Ok(Source::Pool { held, missing }) => {
+                match self.limits().memory.take(self.demand(held, missing), MEMORY_WAIT).await {
                     Some(permit) => {
                         self.add_permit(permit);
                         Ok(())
@@ -246,8 +259,8 @@ impl Reservation {
     /// Reserves more bytes if they are free now. A failure is not counted, because the caller may do without them.
     pub(crate) fn try_grow(&self, bytes: u64) -> Result<(), Shortage> {
         let source = self.use_included_or_check_limit(bytes)?;
-        if let Source::Pool { held } = source {
-            let permit = self.limits().memory.try_take(self.client(), bytes, held);
+        if let Source::Pool { held, missing } = source {
+            let permit = self.limits().memory.try_take(self.client(), missing, held);
             self.add_permit(permit.ok_or(Shortage::Busy)?);
         }
         Ok(())
@@ -272,15 +285,18 @@ impl Reservation {
         // An error means that the request is over its limit. The bytes exist anyway, so the pool must count them.
         let source = self.use_included_or_check_limit(bytes);
         if source != Ok(Source::Included) {
-            self.add_permit(self.limits().memory.force(self.client(), bytes));
+            let missing = bytes.saturating_sub(lock(&self.0.state).spare);
+            self.add_permit(self.limits().memory.force(self.client(), missing));
         }
     }
 
     /// Gives back some bytes, first those from the pool.
     pub(crate) fn shrink(&self, bytes: u64) {
         let mut state = lock(&self.0.state);
-        let given = state.permit.as_mut().map_or(0, |permit| permit.give_back(bytes));
-        state.included_in_use = state.included_in_use.saturating_sub(bytes - given);
+        let of_pool = bytes.min(state.pool_bytes());
+        state.included_in_use = state.included_in_use.saturating_sub(bytes - of_pool);
+        state.spare += of_pool;
+        state.give_back_spare();
     }
 
     /// Sets the reservation to the size of what exists now.
@@ -326,16 +342,27 @@ impl Reservation {
             return Ok(Source::Included);
         }
 
-        let held = state.pool_bytes();
         let limit = state.group_max.unwrap_or_else(|| self.request_max());
-        if held.saturating_add(bytes) > limit {
+        if state.pool_bytes().saturating_add(bytes) > limit {
             return Err(Shortage::TooLarge);
         }
-        Ok(Source::Pool { held })
+        if bytes <= state.spare {
+            state.spare -= bytes;
+            return Ok(Source::Included);
+        }
+        Ok(Source::Pool { held: state.permit_bytes(), missing: bytes - state.spare })
     }
 
+    fn demand(&self, already_held: u64, amount: u64) -> Demand {
+        // The reads of a group wait one by one, while the others go on.
+        let stalls = lock(&self.0.state).group_max.is_none();
+        Demand { client: self.client().clone(), amount, already_held, stalls }
+    }
+
+    /// Adds the bytes that were missing beyond the spare ones. Both are in use afterwards.
     fn add_permit(&self, more: Permit) {
         let mut state = lock(&self.0.state);
+        state.spare = 0;
         match &mut state.permit {
             Some(permit) => permit.merge(more),
             None => state.permit = Some(more),
@@ -345,8 +372,22 @@ impl Reservation {
 
 impl State {
     /// The bytes that were taken from the pool.
-    fn pool_bytes(&self) -> u64 {
+    fn permit_bytes(&self) -> u64 {
         self.permit.as_ref().map_or(0, Permit::amount)
+    }
+
+    /// The bytes from the pool that are in use.
+    fn pool_bytes(&self) -> u64 {
+        self.permit_bytes() - self.spare
+    }
+
+    /// Gives back the spare bytes, except those that were taken in advance for the current steps.
+    fn give_back_spare(&mut self) {
+        let kept = self.steps.as_ref().map_or(0, |steps| steps.taken_in_advance);
+        let unneeded = self.spare.min(self.permit_bytes().saturating_sub(kept));
+        if let Some(permit) = &mut self.permit {
+            self.spare -= permit.give_back(unneeded);
+        }
     }
 }
 

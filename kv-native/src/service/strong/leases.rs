@@ -13,6 +13,9 @@ use crate::service::{DEFAULT_TIMEOUT, Error};
 /// The ids of new leases are below this, so that JSON numbers hold them exactly.
 const ID_LIMIT: u64 = 1 << 53;
 
+/// The bytes of memory to reserve for each listed lease. Its id is held twice: as a string, and in the JSON answer.
+const BYTES_PER_LISTED_LEASE: u64 = 96;
+
 impl Strong<'_> {
     /// A random id for a new lease of a shard.
     pub(crate) fn new_lease_id(self, shard: ShardId) -> Result<LeaseId, Error> {
@@ -65,6 +68,20 @@ impl Strong<'_> {
 
         let outcome = self.transact(transaction, session, Freshness::Linearizable, timeout).await?;
         Written::of(outcome.of_batch(&operations))
+    }
+
+    /// The leases of these shards. Reserves the memory to list them.
+    pub(crate) async fn leases_of(self, shards: &[ShardId]) -> Result<Vec<LeaseId>, Error> {
+        let list = || async {
+            let mut all = Vec::new();
+            for &shard in shards {
+                let (ids, _) = self.leases(shard).await?;
+                self.service.reservation().grow(BYTES_PER_LISTED_LEASE * ids.len() as u64).await?;
+                all.extend(ids);
+            }
+            Ok(all)
+        };
+        self.service.handle.in_steps(list).await
     }
 
     /// All leases of a shard in ascending order, and its revision.

@@ -106,6 +106,23 @@ impl Strong<'_> {
         timeout: Option<Micros>,
         measure: Option<Measure>,
     ) -> Result<BegunRange, Error> {
+        let collect = || self.collect_parts(shard, range, freshness, timeout, measure);
+        let is_single_part = range.keys.only_key().is_some();
+        if is_single_part {
+            return collect().await;
+        }
+        self.service.handle.in_steps(collect).await
+    }
+
+    /// Reads all parts of a range once.
+    async fn collect_parts(
+        self,
+        shard: ShardId,
+        range: &Range,
+        freshness: Freshness,
+        timeout: Option<Micros>,
+        measure: Option<Measure>,
+    ) -> Result<BegunRange, Error> {
         let counts = &self.service.shared.counts;
         let reservation = self.service.reservation();
         let reserved_before = reservation.bytes();
@@ -203,8 +220,8 @@ impl DeferredRecords {
     }
 }
 
-/// How many bytes of records a range may keep now. The limit is low while memory is short. Otherwise, several ranges
-/// could each hold much memory while they wait for more, and block each other.
+/// How many bytes of records a range may keep now. The limit is low while memory is short, so that ranges which can
+/// be deferred leave it to the others.
 fn kept_bytes_max(limits: &Limits) -> u64 {
     if limits.is_short_of_memory() {
         KEPT_BYTES_MIN

@@ -70,7 +70,7 @@ impl Strong<'_> {
             let request = request_for(shard);
             async move {
                 let answer = service.strong().request(request, timeout).await;
-                (shard, answer, service.reservation().clone())
+                (answer, service.reservation().clone())
             }
         };
 
@@ -78,20 +78,32 @@ impl Strong<'_> {
         let reservation = self.service.reservation();
         let reserved_before = reservation.bytes();
         let mut page = Page { records: Vec::new(), next: None };
-        let mut busy_shards = Vec::new();
-        let mut answers = stream::iter(shards).map(ask).buffer_unordered(SHARDS_AT_ONCE);
-        while let Some((shard, answer, _answer_memory)) = answers.next().await {
-            match answer {
-                Err(Error::Request(RequestError::Busy)) => busy_shards.push(shard),
-                answer => page.merge(answer?, limit as usize)?,
+        let mut is_busy = false;
+        let mut answers = stream::iter(shards.clone()).map(ask).buffer_unordered(SHARDS_AT_ONCE);
+        while let Some((answer, _answer_memory)) = answers.next().await {
+            if let Err(Error::Request(RequestError::Busy)) = answer {
+                is_busy = true;
+                break;
             }
+            page.merge(answer?, limit as usize)?;
             reservation.resize(reserved_before + page.bytes());
         }
+        drop(answers);
 
-        // "Busy" may mean that the answers did not all fit into memory at once. So these shards are asked one by one.
-        for shard in busy_shards {
-            page.merge(self.request(request_for(shard), timeout).await?, limit as usize)?;
-            reservation.resize(reserved_before + page.bytes());
+        // "Busy" may mean that the answers did not all fit into memory at once. So the shards are asked again, one by
+        // one. The page is dropped first, because other scans may be waiting for its memory.
+        if is_busy {
+            page.records = Vec::new();
+            reservation.resize(reserved_before);
+            let one_by_one = || async {
+                let mut page = Page { records: Vec::new(), next: None };
+                for &shard in &shards {
+                    page.merge(self.request(request_for(shard), timeout).await?, limit as usize)?;
+                    reservation.resize(reserved_before + page.bytes());
+                }
+                Ok::<_, Error>(page)
+            };
+            page = self.service.handle.in_steps(one_by_one).await?;
         }
 
         // The caller will encode the page, which takes further copies.

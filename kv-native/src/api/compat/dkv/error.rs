@@ -4,7 +4,7 @@
 
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use kv_core::model::error::RequestError;
+use kv_core::model::error::{RequestError, Unavailable};
 use serde::Serialize;
 use tonic::{Code, Status};
 use utoipa::ToSchema;
@@ -33,12 +33,13 @@ pub(super) fn grpc_status(error: impl Into<Error>) -> Status {
             RequestError::Invalid(_) => Code::InvalidArgument,
             RequestError::Conflict(_) => Code::Aborted,
             RequestError::Denied(_) => Code::PermissionDenied,
+            RequestError::Unavailable(Unavailable::ReplyTooLarge { .. }) => Code::OutOfRange,
             RequestError::Unavailable(_) | RequestError::Busy => Code::Unavailable,
             RequestError::Full => Code::ResourceExhausted,
             // gRPC defines that a call with this code may have taken effect.
             RequestError::Unknown(_) => Code::DeadlineExceeded,
         },
-        Error::ValueTooLarge { .. } => Code::OutOfRange,
+        Error::ValueTooLarge { .. } | Error::OverBudget => Code::OutOfRange,
         _ => Code::Unknown,
     };
     Status::new(code, error.to_string())

@@ -92,6 +92,7 @@ pub(super) fn grpc_status(error: impl Into<Error>) -> Status {
             | Invalid::BatchSize { .. }
             | Invalid::EntrySize,
         )) => TOO_LARGE,
+        Error::OverBudget => TOO_LARGE,
         Error::Request(RequestError::Conflict(Conflict::NotVoter)) => {
             EtcdError(Code::FailedPrecondition, "bad leader transferee")
         }

@@ -57,9 +57,9 @@ pub(super) async fn txn(client: Client, request: TxnRequest) -> Result<TxnRespon
 
     // Refuse at once if this memory is not free. The decoded steps already occupy a part of it, even while waiting.
     let reservation = client.service.reservation();
-    if reservation.try_grow(STEP_BYTES * transaction.length() as u64).is_err() {
+    if let Err(shortage) = reservation.try_grow(STEP_BYTES * transaction.length() as u64) {
         reservation.count_refusal();
-        return Err(error::BUSY.into());
+        return Err(grpc_status(shortage));
     }
 
     let Outcome { revision, effects } = transact(&client, transaction.clone()).await?;

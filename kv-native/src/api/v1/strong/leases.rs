@@ -13,10 +13,7 @@ use super::{header, invalid_body, parse_body, shard};
 use crate::api::http::{Answer, Failure, HttpCall, ReadErrors, WriteErrors, body};
 use crate::api::v1::bodies::leases::{LeaseList, LeaseState, NewLease};
 use crate::api::v1::params;
-use crate::service::{Error, decimal};
-
-/// The bytes of memory to reserve for each listed lease. Its id is held twice: as a string, and in the JSON answer.
-const BYTES_PER_LISTED_LEASE: u64 = 96;
+use crate::service::decimal;
 
 /// Lists the leases of one shard, or of all.
 #[utoipa::path(
@@ -30,14 +27,8 @@ pub(super) async fn list(call: HttpCall) -> Answer<LeaseList> {
         number => vec![shard::numbered(&call, number)?],
     };
 
-    let mut leases = Vec::new();
-    for shard in shards {
-        let (ids, _) = call.service.strong().leases(shard).await?;
-        let bytes = BYTES_PER_LISTED_LEASE * ids.len() as u64;
-        call.service.reservation().grow(bytes).await.map_err(Error::from)?;
-        leases.extend(ids.iter().map(|id| id.0.to_string()));
-    }
-    Ok(Json(LeaseList { leases }))
+    let ids = call.service.strong().leases_of(&shards).await?;
+    Ok(Json(LeaseList { leases: ids.iter().map(|id| id.0.to_string()).collect() }))
 }
 
 /// Grants a lease. When it expires or is revoked, its keys are deleted together.
