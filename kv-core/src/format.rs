@@ -60,6 +60,7 @@ use crate::model::message::eventual::anti_entropy::AntiEntropy;
 use crate::model::message::raft::{Manifest, Payload, RaftBody, RaftMessage};
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::release::ClusterVersion;
+use crate::model::request::strong::StrongRequest;
 use crate::model::ring::layout::Layout;
 use crate::model::ring::moves::Stage;
 use crate::model::settings::SettingsDocument;
@@ -127,6 +128,9 @@ records! {
     158 => strong::StoredWithoutValue,
     159 => strong::LargeValue<'_>,
     160 => strong::EventWithOldValue,
+    161 => strong::Version6Command,
+    162 => strong::SessionWithOwner<'_>,
+    163 => strong::Discarded,
 }
 
 /// A key of the store with its value, which is itself a record or empty.
@@ -203,6 +207,12 @@ pub fn version_of(message: &Message) -> ClusterVersion {
         Message::Causal(
             CausalMessage::CopyWithKeys { .. } | CausalMessage::PageWithKeys { .. },
         ) => ClusterVersion::COPIES_WITH_KEYS,
+        Message::Strong(messages) if messages.iter().any(names_session_owner) => {
+            ClusterVersion::FAIR_SESSIONS
+        }
+        Message::Raft(messages) if appends_any(messages, &[strong::Version6Command::TAG]) => {
+            ClusterVersion::FAIR_SESSIONS
+        }
         Message::Strong(messages) if messages.iter().any(refuses_reused_seq) => {
             ClusterVersion::CHECKED_SESSIONS
         }
@@ -226,6 +236,11 @@ fn refuses_reused_seq(message: &StrongMessage) -> bool {
         return false;
     };
     matches!(error, RequestError::Invalid(Invalid::ReusedSeq { .. }))
+}
+
+fn names_session_owner(message: &StrongMessage) -> bool {
+    let StrongMessage::Forward { request, .. } = message else { return false };
+    matches!(**request, StrongRequest::OpenSessionFor { .. })
 }
 
 /// The tags of the commands for sessions that version 4 cannot decode.

@@ -4,6 +4,7 @@ mod batch;
 mod history;
 mod keys;
 mod leases;
+mod limits;
 mod scan;
 mod sessions;
 mod tools;

@@ -176,7 +176,7 @@ impl Loader {
     /// Writes the record that says how far a shard has come. The shard gets no history, and a revision far beyond the
     /// `saved` one. Clients may have seen later revisions of the old cluster, and those must not name other values now.
     fn put_shard(&self, shard: ShardId, saved: Revision, clock: LogTime, batch: &mut Batch) {
-        let revision = saved.after_loss(self.now);
+        let revision = saved.after_restore(self.now);
         let info = Info {
             applied: Index(0),
             clock,

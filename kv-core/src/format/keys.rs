@@ -108,6 +108,9 @@ pub mod shard {
     /// The current record of a client's key, which follows.
     pub const DATA: u8 = b'd';
 
+    /// The latest revision whose changes were discarded while it could still be read.
+    pub const DISCARDED: u8 = b'g';
+
     /// An event of the history, which names a changed key. The revision and the event's position in it follow.
     pub const HISTORY: u8 = b'h';
 

@@ -12,6 +12,7 @@
 //!
 //! Stored types never change, so some records here wrap or replace an older one instead of adding a field to it.
 
+use alloc::borrow::Cow;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
@@ -21,7 +22,9 @@ use serde::{Deserialize, Serialize};
 use crate::model::auth::KeyRange;
 use crate::model::id::{Index, LeaseId, Revision};
 use crate::model::request::ReplyLimit;
-use crate::model::request::strong::{LeaseAction, Scope, StrongReply, Transaction, WriteOperation};
+use crate::model::request::strong::{
+    LeaseAction, Scope, SessionOwner, StrongReply, Transaction, WriteOperation,
+};
 use crate::model::time::{LogTime, Micros, Wall};
 
 /// A command in the log of a shard.
@@ -70,6 +73,10 @@ pub(crate) struct LargeValueCommand {
     pub(crate) keys_max: u32,
     pub(crate) command: Command,
 }
+
+/// A command whose [`Change`] exists since cluster version 6. Its sessions follow the rules of version 5.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Version6Command(pub(crate) Command);
 
 /// The limits of one step of a deletion, which ends at whichever is reached first. The last record may exceed `bytes`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -120,6 +127,12 @@ pub(crate) enum Change {
     Resume(Wall),
     /// Removes some of the records that the oldest [`Deletion`] hides.
     ContinueDeletion(Portion),
+    /// Like [`Self::OpenSession`]. If the shard has `sessions_max` sessions, their use and their owners decide which
+    /// one ends.
+    OpenSessionFor { owner: SessionOwner, sessions_max: u32 },
+    /// Like [`Self::Compact`]. If the changes of `revision` itself take more than `kept_bytes_max` in the history, they
+    /// are [`Discarded`] too.
+    CompactWhole { revision: Revision, kept_bytes_max: u32 },
 }
 
 /// How much history a shard keeps, by age and by size.
@@ -210,13 +223,20 @@ pub(crate) enum End {
 /// The extent of the history.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct History {
-    /// The oldest revision that can be read, and whose changes can be watched.
+    /// The oldest revision that can be read. Its changes can be watched, unless they are `discarded`.
     pub(crate) oldest: Revision,
     /// The revision and the time of the first event that is still stored.
     pub(crate) first: Option<(Revision, LogTime)>,
     /// The approximate size of all events with their old values.
     pub(crate) bytes: u64,
+    /// Released types gain no fields, so this one is stored as a record of its own.
+    #[serde(skip)]
+    pub(crate) discarded: Discarded,
 }
+
+/// The latest revision whose events and replaced records were given up while it could still be read; 0 if there is none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Discarded(pub(crate) Revision);
 
 /// A change of a key.
 #[derive(Debug, Serialize, Deserialize)]
@@ -298,6 +318,16 @@ pub(crate) struct CheckedSession {
     pub(crate) floor: u64,
     /// The answers to later writes, by number.
     pub(crate) answers: BTreeMap<u64, SessionAnswer>,
+    /// The client that has opened the session, if that is known. [`SessionWithOwner`] stores this field.
+    #[serde(skip)]
+    pub(crate) owner: SessionOwner,
+}
+
+/// A session that was opened under cluster version 6.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct SessionWithOwner<'a> {
+    pub(crate) owner: SessionOwner,
+    pub(crate) session: Cow<'a, CheckedSession>,
 }
 
 /// What a session remembers of one write.

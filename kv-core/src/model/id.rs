@@ -126,6 +126,29 @@ impl Revision {
         Self(self.0.saturating_add(1))
     }
 
+    /// JavaScript holds a number exactly only below this one, and would confuse later revisions with each other.
+    pub const EXACT_END: Self = Self(1 << 53);
+
+    /// A shard may jump only to a revision below this one, which leaves room for 10¹⁵ changes below [`Self::EXACT_END`].
+    pub const JUMP_END: Self = Self(8_000_000_000_000_000);
+
+    /// Like [`Self::after_loss`], but a shard that is below [`Self::EXACT_END`] keeps at least half of its room.
+    #[must_use]
+    pub fn after_restore(self, now: Wall) -> Self {
+        let revision = self.after_loss(Self::usable_clock(now));
+        if self < Self::EXACT_END {
+            revision.min(Self((self.0 + Self::EXACT_END.0).div_ceil(2)))
+        } else {
+            revision
+        }
+    }
+
+    /// The time to pass to [`Self::after_loss`]: `now`, or zero if a jump to that time would leave too little room.
+    #[must_use]
+    pub const fn usable_clock(now: Wall) -> Wall {
+        if now.0 < Self::JUMP_END.0 { now } else { Wall(0) }
+    }
+
     /// The revision with which a shard continues after a restore or a recovery. `self` is the last revision that has
     /// survived. Clients may have seen later revisions, so the shard must not use those again for other values.
     ///
@@ -292,4 +315,26 @@ pub struct LogPosition {
 impl LogPosition {
     /// The position before everything. An output that depends on it may leave at once.
     pub const START: Self = Self { segment: FileId(0), offset: 0 };
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restore_leaves_room_below_the_end_of_exact_numbers() {
+        let end = Revision::EXACT_END.0;
+        let today = 1_800_000_000_000_000;
+        assert_eq!(Revision(7).after_restore(Wall(today)), Revision(today));
+
+        for saved in [7, today, Revision::JUMP_END.0, end - (1 << 40), end - 1_000] {
+            for now in [0, today, Revision::JUMP_END.0, end - 1, u64::MAX] {
+                let Revision(restored) = Revision(saved).after_restore(Wall(now));
+                assert!(
+                    saved < restored && end - saved <= 2 * (end - restored) + 1,
+                    "{saved} {now}"
+                );
+            }
+        }
+    }
 }

@@ -145,7 +145,9 @@ pub(super) fn operation_of(request: &Request) -> Operation {
             StrongRequest::Write { .. } => Operation::Write,
             StrongRequest::Scan { .. } | StrongRequest::Range { .. } => Operation::Scan,
             StrongRequest::Watch { .. } | StrongRequest::ChangesOf { .. } => Operation::Watch,
-            StrongRequest::OpenSession { .. } => Operation::OpenSession,
+            StrongRequest::OpenSession { .. } | StrongRequest::OpenSessionFor { .. } => {
+                Operation::OpenSession
+            }
             StrongRequest::Pin { .. } => Operation::Backup,
             StrongRequest::Leader { .. } | StrongRequest::MoveLeader { .. } => Operation::Leader,
             StrongRequest::Transact { .. } | StrongRequest::Deletion { .. } => Operation::Transact,

@@ -17,23 +17,27 @@
 //!
 //! A command that may put a *large* value has a fifth encoding, `LargeValueCommand`. It says from which size on the
 //! replicas store a value apart from its key. Until the cluster version allows it, every value stays with its key.
+//! The changes that cluster version 6 has added have a sixth, `Version6Command`.
 
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use super::Env;
-use super::sessions::SessionRules;
+use super::sessions::{SESSIONS_MAX, SessionRules};
 use super::state::WorkLimit;
 pub(super) use crate::format::strong::{Change, Command, Portion, Retention, WriteId};
-use crate::format::strong::{LargeValueCommand, SessionCommand, SessionStepwise, Stepwise};
+use crate::format::strong::{
+    LargeValueCommand, SessionCommand, SessionStepwise, Stepwise, Version6Command,
+};
 use crate::format::{self, Record};
 use crate::model::error::ReadFault;
+use crate::model::id::Revision;
 use crate::model::limit::Limit;
 use crate::model::release::ClusterVersion;
 use crate::model::request::strong::{
-    Action, LeaseAction, Lifetime, REVISION_BYTES_MAX, REVISION_KEYS_MAX, Step, Transaction,
-    WriteOperation,
+    Action, LeaseAction, Lifetime, REVISION_BYTES_MAX, REVISION_KEYS_MAX, SessionOwner, Step,
+    Transaction, WriteOperation,
 };
 
 /// How many keys a command deletes by itself, and how many changes of a revision a watch gets at once.
@@ -44,6 +48,10 @@ const BYTES_AT_ONCE: Limit = Limit { usual: REVISION_BYTES_MAX as u32, lowest: 2
 
 /// A value of more bytes than this is *large*. Reading it takes a second lookup, which smaller values are not worth.
 pub(super) const SMALL_VALUE_BYTES_MAX: Limit = Limit { usual: 256, lowest: 2 };
+
+/// How many bytes the changes of a revision may take in the history, and still be kept after a compaction up to that
+/// revision, or after they have expired as the latest ones.
+pub(super) const KEPT_REVISION_BYTES_MAX: Limit = Limit { usual: 64 << 10, lowest: 512 };
 
 /// What a leader writes into the command of a client, so that all replicas apply it alike.
 #[derive(Clone, Copy, Debug)]
@@ -96,10 +104,10 @@ pub fn summary_of(command: &[u8]) -> Summary {
         },
         Change::Transact { transaction, .. } => summary_of_transaction(transaction),
         Change::Lease { .. } => Summary::Other("lease"),
-        Change::OpenSession => Summary::Other("session"),
+        Change::OpenSession | Change::OpenSessionFor { .. } => Summary::Other("session"),
         Change::Tick { .. } => Summary::Other("clock"),
         Change::ContinueDeletion(_) => Summary::Other("delete"),
-        Change::Compact(_) => Summary::Other("compact"),
+        Change::Compact(_) | Change::CompactWhole { .. } => Summary::Other("compact"),
         Change::Advance(_) | Change::Resume(_) => Summary::Other("revision"),
     }
 }
@@ -158,6 +166,27 @@ impl Decoded {
 }
 
 impl Change {
+    /// The change that opens a session, by the rules of the cluster's version.
+    pub(super) fn open_session(env: &Env<'_>, owner: SessionOwner) -> Self {
+        if env.layout.version < ClusterVersion::FAIR_SESSIONS {
+            return Self::OpenSession;
+        }
+        Self::OpenSessionFor { owner, sessions_max: env.settings.limit(SESSIONS_MAX) as u32 }
+    }
+
+    /// The change that compacts the history up to a revision, by the rules of the cluster's version.
+    pub(super) fn compact(env: &Env<'_>, revision: Revision) -> Self {
+        if env.layout.version < ClusterVersion::WHOLE_COMPACTION {
+            return Self::Compact(revision);
+        }
+        let kept_bytes_max = env.settings.limit(KEPT_REVISION_BYTES_MAX) as u32;
+        Self::CompactWhole { revision, kept_bytes_max }
+    }
+
+    fn is_of_version_6(&self) -> bool {
+        matches!(self, Self::OpenSessionFor { .. } | Self::CompactWhole { .. })
+    }
+
     /// Whether the change opens a session, or is a numbered write of one.
     fn needs_session(&self) -> bool {
         matches!(
@@ -220,6 +249,10 @@ impl Command {
     /// Encodes the command under the session rules of version 4. Includes its limits only if there is a portion and the
     /// limits can make a difference.
     pub(super) fn encode_with(self, portion: Option<Portion>, work_limit: WorkLimit) -> Bytes {
+        if self.change.is_of_version_6() {
+            return format::encode_exactly(&Version6Command(self));
+        }
+
         match portion {
             Some(portion) if self.needs_limits(work_limit) => {
                 let keys_max = work_limit.keys_max();
@@ -252,7 +285,7 @@ impl Command {
         needs_portion || work_limit != WorkLimit::USUAL
     }
 
-    /// Decodes any of the five encodings, and drops the limits.
+    /// Decodes any of the six encodings, and drops the limits.
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, ReadFault> {
         Self::decode_with_limits(bytes).map(|decoded| decoded.command)
     }
@@ -262,6 +295,10 @@ impl Command {
         Ok(match bytes.first() {
             Some(&LargeValueCommand::TAG) => {
                 Decoded::with_large_values(format::decode(bytes).map_err(undecodable)?)
+            }
+            Some(&Version6Command::TAG) => {
+                let Version6Command(command) = format::decode(bytes).map_err(undecodable)?;
+                Decoded::without_limits(command, SessionRules::Current)
             }
             Some(&SessionCommand::TAG) => {
                 let SessionCommand(command) = format::decode(bytes).map_err(undecodable)?;
@@ -307,12 +344,15 @@ impl Command {
             Change::Lease { action, .. } => !matches!(action, LeaseAction::Grant(_)),
             Change::Tick { .. }
             | Change::Compact(_)
+            | Change::CompactWhole { .. }
             | Change::Advance(_)
             | Change::Resume(_)
             | Change::ContinueDeletion(_) => true,
             // Opening a session does take space, but a new client needs one before it can delete anything. So it
             // counts as a delete, except under the rules of version 4.
-            Change::OpenSession => decoded.session_rules == SessionRules::Current,
+            Change::OpenSession | Change::OpenSessionFor { .. } => {
+                decoded.session_rules == SessionRules::Current
+            }
         }
     }
 }

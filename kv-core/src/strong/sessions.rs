@@ -12,30 +12,45 @@
 //! the shard's state and of its snapshots. Each is a `CheckedSession`. The type `Session` is an older stored form,
 //! without digests.
 //!
-//! Clients need not close their sessions, because a new one replaces the one that has been idle longest. Forgetting
-//! a session is always safe: its writes are refused from then on, and the client opens another.
+//! Clients need not close their sessions, because a new one replaces another when the shard is full. That never makes a
+//! write happen twice, but the client of the forgotten session cannot repeat a write whose outcome it does not know. So
+//! *unused* sessions, which have carried out no write, end first, and then those of the *owner* that has the most.
 //!
 //! A write's number may be at most `SESSION_WINDOW` above the floor. This *window* limits the stored answers. The
 //! design follows Ongaro's dissertation, section 6.3, which allows only one open write.
 //!
 //! Left out: sessions across clusters.
 
+mod owners;
+
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use self::owners::OwnerCounts;
 use super::command::WriteId;
-use crate::format::strong::{CheckedSession, RequestDigest, Session, SessionAnswer, SessionReply};
+use crate::format::strong::{
+    CheckedSession, RequestDigest, Session, SessionAnswer, SessionReply, SessionWithOwner,
+};
 use crate::format::{self, Record};
 use crate::model::error::{Conflict, Invalid, RequestError};
 use crate::model::id::Index;
-use crate::model::request::strong::{SESSION_TTL, SESSION_WINDOW};
+use crate::model::limit::Limit;
+use crate::model::request::strong::{SESSION_TTL, SESSION_WINDOW, SessionOwner};
 use crate::model::time::{LogTime, Micros};
 use crate::primitives::codec::DecodeError;
 use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::primitives::invariant;
 
-/// The maximum number of sessions in a shard. When it is reached, a new session replaces an idle one.
-const SESSIONS_MAX: usize = 10_000;
+/// The maximum number of sessions in a shard. When it is reached, a new session replaces another.
+///
+/// Entries from before cluster version 6 do not state this limit, and always have the usual one.
+pub(super) const SESSIONS_MAX: Limit = Limit { usual: 10_000, lowest: 32 };
+
+/// A session is unused at first, so new ones must not replace each other before their clients can write. For this long,
+/// unused sessions do not end first, unless they are more than the maximum divided by [`NEW_SESSIONS_DIVISOR`].
+const FIRST_WRITE_WAIT: Micros = Micros::from_millis(5_000);
+
+const NEW_SESSIONS_DIVISOR: usize = 16;
 
 /// How long a session must be idle before it may be replaced, under [`SessionRules::Version4`].
 const IDLE_MIN: Micros = Micros::from_millis(60_000);
@@ -58,9 +73,13 @@ pub(super) struct Sessions {
     /// The same sessions in two runs: first those without answers, then those with answers. Each run begins with the
     /// session that has been idle longest.
     idle: BTreeSet<IdleEntry>,
+    /// How many sessions each owner has.
+    owned: OwnerCounts,
+    /// How many of these are unused.
+    unused: OwnerCounts,
 }
 
-/// Whether a session has unacknowledged answers. `SessionRules::Version4` replaces those without answers first.
+/// Whether a session has unacknowledged answers. A write cannot acknowledge itself, so only an unused session has none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
     WithoutAnswers,
@@ -73,12 +92,13 @@ struct IdleEntry {
     kind: Kind,
     last_active: LogTime,
     id: Index,
+    owner: SessionOwner,
 }
 
 impl IdleEntry {
     fn of(id: Index, session: &CheckedSession) -> Self {
         let kind = if session.has_answers() { Kind::WithAnswers } else { Kind::WithoutAnswers };
-        Self { kind, last_active: session.last_active, id }
+        Self { kind, last_active: session.last_active, id, owner: session.owner }
     }
 }
 
@@ -98,6 +118,10 @@ impl Sessions {
     /// Adds a session that was read from the store.
     pub(super) fn restore(&mut self, id: Index, session: CheckedSession) {
         self.idle.insert(IdleEntry::of(id, &session));
+        self.owned.add(session.owner);
+        if !session.has_answers() {
+            self.unused.add(session.owner);
+        }
         self.all.insert(id, session);
     }
 
@@ -152,6 +176,17 @@ impl Sessions {
 
     /// Adds a session or replaces it.
     pub(super) fn put(&mut self, id: Index, session: CheckedSession) {
+        // A further write of a used session changes none of the counts.
+        if let Some(old) = self.all.get_mut(&id)
+            && old.has_answers()
+            && session.has_answers()
+        {
+            self.idle.remove(&IdleEntry::of(id, old));
+            self.idle.insert(IdleEntry::of(id, &session));
+            *old = session;
+            return;
+        }
+
         self.remove(id);
         self.restore(id, session);
     }
@@ -159,6 +194,10 @@ impl Sessions {
     pub(super) fn remove(&mut self, id: Index) {
         if let Some(session) = self.all.remove(&id) {
             self.idle.remove(&IdleEntry::of(id, &session));
+            self.owned.remove(session.owner);
+            if !session.has_answers() {
+                self.unused.remove(session.owner);
+            }
         }
     }
 
@@ -167,15 +206,40 @@ impl Sessions {
         self.idle_for(SESSION_TTL, clock).collect()
     }
 
-    /// The session that must end to make room for a new one, if any. `expiring` is the number of sessions that end with
-    /// this entry anyway. Fails only under [`SessionRules::Version4`], if no session has been idle for long enough.
+    /// The session that must end so that there are at most `sessions_max` with a new one, if any.
+    pub(super) fn least_needed(&self, clock: LogTime, sessions_max: usize) -> Option<Index> {
+        if self.all.len() < sessions_max {
+            return None;
+        }
+
+        if let Some(unused) = self.first_of_largest_owner(Kind::WithoutAnswers, &self.unused) {
+            let are_many_unused = self.unused.total() > sessions_max / NEW_SESSIONS_DIVISOR;
+            if are_many_unused || unused.last_active + FIRST_WRITE_WAIT < clock {
+                return Some(unused.id);
+            }
+        }
+
+        let unused = self.first_of_largest_owner(Kind::WithoutAnswers, &self.owned);
+        let used = self.first_of_largest_owner(Kind::WithAnswers, &self.owned);
+        let candidates = unused.into_iter().chain(used);
+        candidates.min_by_key(|entry| (entry.last_active, entry.id)).map(|entry| entry.id)
+    }
+
+    /// The session of one kind that has been idle longest, among those of the owners with the highest count.
+    fn first_of_largest_owner(&self, kind: Kind, counts: &OwnerCounts) -> Option<&IdleEntry> {
+        let largest = counts.largest()?;
+        self.by_idleness(kind).find(|entry| largest.contains(&entry.owner))
+    }
+
+    /// Like [`Self::least_needed`], for an entry from before cluster version 6. `expiring` is the number of sessions that
+    /// end with this entry anyway. Fails only under [`SessionRules::Version4`], if no session has been idle for long enough.
     pub(super) fn session_to_replace(
         &self,
         clock: LogTime,
         expiring: usize,
         rules: SessionRules,
     ) -> Result<Option<Index>, RequestError> {
-        if self.all.len() - expiring < SESSIONS_MAX {
+        if self.all.len() - expiring < SESSIONS_MAX.usual as usize {
             return Ok(None);
         }
         if rules == SessionRules::Current {
@@ -205,7 +269,8 @@ impl Sessions {
 
     /// The sessions of one kind, the longest idle first.
     fn by_idleness(&self, kind: Kind) -> impl Iterator<Item = &IdleEntry> {
-        let first = IdleEntry { kind, last_active: LogTime(0), id: Index(0) };
+        let first =
+            IdleEntry { kind, last_active: LogTime(0), id: Index(0), owner: SessionOwner(0) };
         self.idle.range(first..).take_while(move |entry| entry.kind == kind)
     }
 
@@ -218,6 +283,11 @@ impl Sessions {
         invariant!(
             self.all.len() == self.idle.len(),
             "both indexes have the same number of sessions"
+        );
+        invariant!(
+            self.owned.total() == self.all.len()
+                && self.unused.total() == self.by_idleness(Kind::WithoutAnswers).count(),
+            "each session counts for its owner"
         );
         for (id, session) in &self.all {
             invariant!(
@@ -237,8 +307,12 @@ impl Sessions {
 }
 
 impl CheckedSession {
-    /// Decodes a session from the current form, or from that of cluster version 4.
+    /// Decodes a session from the form of any cluster version.
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        if bytes.first() == Some(&SessionWithOwner::TAG) {
+            let SessionWithOwner { owner, session } = format::decode(bytes)?;
+            return Ok(Self { owner, ..session.into_owned() });
+        }
         if bytes.first() == Some(&Self::TAG) {
             return format::decode(bytes);
         }
@@ -249,7 +323,7 @@ impl CheckedSession {
             let reply = SessionReply::Small(reply);
             answers.insert(seq, SessionAnswer { digest: RequestDigest::UNKNOWN, reply });
         }
-        Ok(Self { last_active, floor, answers })
+        Ok(Self { last_active, floor, answers, owner: SessionOwner::UNKNOWN })
     }
 
     /// The form of cluster version 4; `None` if that cannot hold this session. A session must be stored in that form
@@ -376,7 +450,7 @@ mod tests {
     /// The maximum number of sessions, opened one microsecond apart. Every tenth has an answer.
     fn full() -> Sessions {
         let mut sessions = Sessions::default();
-        for number in 0..SESSIONS_MAX as u64 {
+        for number in 0..u64::from(SESSIONS_MAX.usual) {
             assert_eq!(sessions.session_to_replace(LogTime(u64::MAX), 0, Version4), Ok(None));
             let mut session = CheckedSession::opened(LogTime(number));
             if number.is_multiple_of(10) {
@@ -390,14 +464,15 @@ mod tests {
     #[test]
     fn in_version_4_the_longest_idle_session_without_answers_is_replaced_first() {
         let mut sessions = full();
-        let later = LogTime(SESSIONS_MAX as u64 + IDLE_MIN.0);
+        let later = LogTime(u64::from(SESSIONS_MAX.usual) + IDLE_MIN.0);
         assert_eq!(sessions.session_to_replace(later, 0, Version4), Ok(Some(Index(1))));
         assert_eq!(
             sessions.session_to_replace(later, 1, Version4),
             Ok(None),
             "another one is about to expire"
         );
-        for number in (0..SESSIONS_MAX as u64).filter(|number| !number.is_multiple_of(10)) {
+        for number in (0..u64::from(SESSIONS_MAX.usual)).filter(|number| !number.is_multiple_of(10))
+        {
             sessions.put(Index(number), CheckedSession::opened(later));
         }
         assert_eq!(
@@ -422,5 +497,90 @@ mod tests {
             sessions.session_to_replace(LogTime(IDLE_MIN.0 + 2), 0, Version4),
             Ok(Some(Index(1)))
         );
+    }
+
+    #[test]
+    fn in_version_5_the_longest_idle_session_is_replaced_even_if_it_has_answers() {
+        let replaced = full().session_to_replace(LogTime(0), 0, SessionRules::Current);
+        assert_eq!(replaced, Ok(Some(Index(0))));
+    }
+
+    const FEW: usize = 64;
+
+    /// Opens a session as a shard with room for `FEW` does, and returns the one that has ended.
+    fn open(sessions: &mut Sessions, id: u64, owner: u64, clock: u64) -> Option<CheckedSession> {
+        let replaced = sessions.least_needed(LogTime(clock), FEW);
+        let ended = replaced.and_then(|id| sessions.get(id).cloned());
+        replaced.into_iter().for_each(|id| sessions.remove(id));
+
+        let owner = SessionOwner(owner);
+        sessions.put(Index(id), CheckedSession { owner, ..CheckedSession::opened(LogTime(clock)) });
+        ended
+    }
+
+    fn write_in(sessions: &mut Sessions, id: u64, clock: u64) {
+        let mut session = sessions.get(Index(id)).expect("the session is open").clone();
+        session.floor += session.answers.len() as u64;
+        session.answers.clear();
+        session.remember(LogTime(clock), session.floor + 1, answer(clock));
+        sessions.put(Index(id), session);
+    }
+
+    #[test]
+    fn a_flood_of_unused_sessions_ends_no_used_one_even_of_the_same_owner() {
+        let mut sessions = Sessions::default();
+        for id in 0..50 {
+            open(&mut sessions, id, 1, id);
+            write_in(&mut sessions, id, id);
+        }
+        for id in 50..500 {
+            assert!(open(&mut sessions, id, 1, id).is_none_or(|ended| !ended.has_answers()));
+        }
+    }
+
+    #[test]
+    fn new_sessions_in_a_full_shard_last_until_their_first_write_but_not_for_ever() {
+        let mut sessions = Sessions::default();
+        for id in 0..100 {
+            open(&mut sessions, id, 1, id);
+            write_in(&mut sessions, id, id);
+        }
+        for id in 100..104 {
+            assert!(open(&mut sessions, id, 1, id).unwrap().has_answers());
+        }
+
+        let ended = open(&mut sessions, 104, 1, 101 + FIRST_WRITE_WAIT.0).unwrap();
+        assert_eq!(ended.last_active, LogTime(100));
+    }
+
+    #[test]
+    fn a_used_session_ends_only_if_no_owner_has_more_and_none_of_its_owner_is_older() {
+        for seed in 0..20 {
+            let mut rng = crate::primitives::rng::Rng::new(seed);
+            let mut sessions = Sessions::default();
+            let mut clock = 0;
+            for id in 0..400 {
+                clock += 1 + rng.below(seed * 50_000 + 1);
+                let before = sessions.all.clone();
+                let of_owner = |owner| before.values().filter(move |other| other.owner == owner);
+
+                let owner = rng.below(2 + seed * seed) * rng.below(2);
+                let ended = open(&mut sessions, id, owner, clock);
+                assert_eq!(ended.is_some(), before.len() == FEW, "seed {seed}");
+                if let Some(ended) = ended.filter(CheckedSession::has_answers) {
+                    let most = before.values().map(|other| of_owner(other.owner).count()).max();
+                    assert_eq!(Some(of_owner(ended.owner).count()), most, "seed {seed}");
+                    let oldest = of_owner(ended.owner).map(|other| other.last_active).min();
+                    assert_eq!(Some(ended.last_active), oldest, "seed {seed}");
+                }
+
+                for writer in [id, rng.below(id + 1)] {
+                    if rng.below(20) > 0 && sessions.get(Index(writer)).is_some() {
+                        write_in(&mut sessions, writer, clock);
+                    }
+                }
+                sessions.check_invariants(LogTime(clock));
+            }
+        }
     }
 }

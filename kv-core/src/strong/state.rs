@@ -168,6 +168,11 @@ impl State {
             state.deletions = Arc::new(format::decode(&bytes).map_err(undecodable)?);
         }
 
+        if let Some(bytes) = store.peek(&store_key::kind(shard, store_key::DISCARDED), disk)? {
+            let undecodable = |_| ReadFault::Undecodable("the discarded revision of a shard");
+            state.info.history.discarded = format::decode(&bytes).map_err(undecodable)?;
+        }
+
         let prefix = store_key::kind(shard, store_key::SESSIONS);
         let mut scan = store.scan_prefix(&prefix, &prefix);
         while let Some(item) = scan.next(disk)? {
@@ -243,6 +248,21 @@ impl State {
     /// Whether so much of the history is beyond the `retention` that a tick should remove it now.
     pub(super) fn has_excess_history(&self, retention: Retention, now: LogTime) -> bool {
         self.info.history.has_excess(self.info.revision, retention, now)
+    }
+
+    /// Whether the latest revision is all that is left of the history, takes more than `kept_bytes_max`, and is beyond
+    /// the `retention`. Ticks never remove it, so the leader should compact the history up to it.
+    pub(super) fn has_excess_in_latest_revision(
+        &self,
+        retention: Retention,
+        kept_bytes_max: u64,
+        now: LogTime,
+    ) -> bool {
+        let Info { history, revision, .. } = self.info;
+        // The watches of a large delete get its changes only once it has ended.
+        !self.is_deleting()
+            && history.bytes > kept_bytes_max
+            && history.has_only_outdated(revision, retention, now)
     }
 
     /// The clock of the log as of the last applied entry.
@@ -374,6 +394,9 @@ impl State {
                 return Ok(None);
             }
             Change::OpenSession => StrongReply::Session(self.open_session(draft)?),
+            Change::OpenSessionFor { owner, sessions_max } => {
+                StrongReply::Session(self.open_session_for(draft, owner, sessions_max))
+            }
             Change::Write { ref operations, .. } => {
                 self.at_most_once(change, draft, view, |draft, view| {
                     let outcome =
@@ -393,6 +416,10 @@ impl State {
             }
             Change::Compact(revision) => {
                 draft.info.history.compact(revision, draft.info.revision)?;
+                StrongReply::Revision(draft.info.revision)
+            }
+            Change::CompactWhole { revision, kept_bytes_max } => {
+                draft.compact_whole(view, revision, kept_bytes_max.into())?;
                 StrongReply::Revision(draft.info.revision)
             }
             Change::Resume(now) => {

@@ -15,6 +15,7 @@
 //! | `REPLIES` | session, number of a write, part | a part of a large reply that the session remembers |
 //! | `INFO` | | the last applied entry, the revision and the clock |
 //! | `DELETIONS` | | the large deletes in progress |
+//! | `DISCARDED` | | the latest revision that lost its changes while it could still be read |
 //!
 //! Numbers are big-endian, so that the keys sort by them. This file builds and parses these keys.
 
@@ -25,7 +26,8 @@ use alloc::vec::Vec;
 use crate::format::key_record::{self, KeyRecord, Value, ValueKey};
 pub(super) use crate::format::keys::SHARD_PREFIX_BYTES as PREFIX_BYTES;
 pub(super) use crate::format::keys::shard::{
-    DATA, DELETIONS, EXPIRING, HISTORY, INFO, LEASED, LEASES, OLD, REPLIES, SESSIONS, VALUES,
+    DATA, DELETIONS, DISCARDED, EXPIRING, HISTORY, INFO, LEASED, LEASES, OLD, REPLIES, SESSIONS,
+    VALUES,
 };
 use crate::format::keys::{SHARDS, kind_in_shard};
 pub(super) use crate::format::strong::End;
@@ -219,6 +221,7 @@ pub fn describe_key(store_key: &[u8]) -> Option<String> {
     let what = match *kind {
         DATA => text(rest),
         DELETIONS => String::from("large deletes"),
+        DISCARDED => String::from("discarded revision"),
         INFO => String::from("last applied entry"),
         SESSIONS => format!("session {}", u64::from_be_bytes(rest.try_into().ok()?)),
         REPLIES => format!("large reply of session {}", number()?),

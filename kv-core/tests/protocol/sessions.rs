@@ -178,10 +178,11 @@ fn a_refusal_over_a_slow_link_is_no_unknown_outcome() {
 
 #[test]
 #[ignore = "slow"]
-fn a_new_session_replaces_the_one_that_has_been_idle_longest() {
+fn a_new_session_replaces_an_unused_one() {
     let mut net = Net::cluster(1);
     let idle = open_session(&mut net, 0);
-    written(&mut net, 0, put_in_session("idle", "v", &idle, 1));
+    let first = written(&mut net, 0, put_in_session("idle", "v", &idle, 1));
+    let unused = open_session(&mut net, 0);
     let busy = open_session(&mut net, 0);
 
     for seq in 1..=11 {
@@ -193,6 +194,7 @@ fn a_new_session_replaces_the_one_that_has_been_idle_longest() {
         }
         written(&mut net, 0, put_in_session("busy", "v", &busy, seq));
     }
-    let refused = net.ask(0, put_in_session("idle", "v", &idle, 1)).unwrap_err();
+    assert_eq!(written(&mut net, 0, put_in_session("idle", "v", &idle, 1)), first);
+    let refused = net.ask(0, put_in_session("unused", "v", &unused, 1)).unwrap_err();
     assert_eq!(refused.code(), Code::SessionExpired);
 }

@@ -23,6 +23,7 @@ mod emptied_founder;
 mod folder_backup;
 mod healthy;
 mod keyspace;
+mod last_delete;
 mod ledger;
 mod link_cuts;
 mod long_history;
@@ -39,6 +40,7 @@ mod rights;
 mod rollback;
 mod safe_to_stop;
 mod sequential_model;
+mod sessions;
 mod setup;
 mod status;
 mod stray_copy;
@@ -131,6 +133,7 @@ pub const DRILLS: &[Drill] = &[
     drill("admission", "flood of causal", |cluster| admission::flood(cluster, Keyspace::Causal)),
     drill("admission", "flood of reads", admission::flood_of_reads),
     drill("admission", "renewal behind a value", admission::renewal_behind_value),
+    drill("admission", "flood of sessions", sessions::flood),
     drill("admission", "burst", admission::burst),
     drill("ready", "partial partition", ready::partial_partition),
     drill("ready", "cut of dormant links", ready::dormant_links),
@@ -156,6 +159,7 @@ pub const DRILLS: &[Drill] = &[
     drill("agreement", "no majority agrees", agreement::no_majority),
     drill("clean-up", "mass delete", cleanup::mass_delete),
     drill("clean-up", "history", cleanup::history),
+    drill("clean-up", "last delete", last_delete::frees_its_space),
     drill("clean-up", "full disks", cleanup::full_disks),
     drill("clean-up", "one full replica", cleanup::one_full_replica),
     drill("clean-up", "delete after replacement", cleanup::after_replacement),

@@ -1,6 +1,6 @@
 //! The history: reads and watches at earlier revisions, until they are compacted.
 
-use kv_tests::Events;
+use kv_tests::{Events, NodeProcess, eventually};
 use serde_json::json;
 
 use super::{at, cluster, put, refused, revision, serves, shard_of};
@@ -65,4 +65,69 @@ fn each_shard_has_its_own_revision_which_can_be_raised() {
     refused(node.get(&scan), 400, "tag in braces");
     let page = node.get(&format!("{scan}&prefix=%7Ba%7D")).expect(200).json();
     assert_eq!(page["records"][0]["value_base64"], "b25l");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_revision_can_be_raised_only_as_far_as_leaves_room_for_exact_numbers() {
+    let node = &cluster(1, &[]).nodes[0];
+    let highest = 7_999_999_999_999_999_u64;
+    for wanted in [highest + 1, (1 << 53) - 1, 1 << 53, 1 << 60] {
+        refused(node.post_json(ADVANCE, &json!({ "revision": wanted })), 400, "2^53");
+    }
+    assert_eq!(revision(&node.get(HISTORY)), 1);
+    assert_eq!(revision(&node.post_json(ADVANCE, &json!({ "revision": highest }))), highest);
+}
+
+/// Stores 5 MB, and deletes them in one revision, which it returns.
+fn fill_and_delete(node: &NodeProcess) -> u64 {
+    for number in 0..5 {
+        node.put_large(&at(&format!("big{number}")), &vec![b'x'; 1_000_000]).expect(200);
+    }
+    let delete = json!({ "then": [{ "delete": { "prefix": "big" } }] });
+    revision(&node.post_json("/v1/strong/transaction", &delete).expect(200))
+}
+
+fn wait_for_empty_tables(node: &NodeProcess) {
+    eventually("the tables are almost empty", || {
+        node.kv(&["compact"]).ok();
+        let files = std::fs::read_dir(&node.data).unwrap().map(|file| file.unwrap().path());
+        let tables = files.filter(|path| path.extension().is_some_and(|end| end == "sst"));
+        let sizes: Vec<u64> = tables.filter_map(|path| Some(path.metadata().ok()?.len())).collect();
+        let is_small = !sizes.is_empty() && sizes.iter().sum::<u64>() < 100_000;
+        if is_small { Ok(()) } else { Err(format!("{sizes:?}")) }
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_space_of_the_last_delete_returns_when_the_history_is_compacted() {
+    let cluster = cluster(3, &[]);
+    let node = &cluster.nodes[0];
+    put(node, "small", "stays");
+    let deleted = fill_and_delete(node);
+
+    let current = revision(&node.post_json(COMPACT, &json!({ "revision": deleted })));
+    cluster.nodes.iter().for_each(wait_for_empty_tables);
+
+    assert_eq!(node.get(&format!("{}?revision={deleted}", at("small"))).text(), "stays");
+    let missed = node.get(&format!("/v1/strong/watch?after={}", deleted - 1));
+    assert_eq!(refused(missed, 410, "compacted")["oldest"], current);
+    let mut events = Events::open(node, &format!("/v1/strong/watch?after={}", current - 1), &[]);
+    let written = put(node, "next", "v");
+    assert_eq!(events.next_data().data["revision"], written);
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_space_of_the_last_delete_returns_when_the_history_expires() {
+    let cluster = cluster(1, &[]);
+    let node = &cluster.nodes[0];
+    cluster.configure(&json!({ "history_ms": 1_000 }));
+    let mut events = Events::open(node, "/v1/strong/watch?prefix=next", &[]);
+    fill_and_delete(node);
+    wait_for_empty_tables(node);
+
+    let written = put(node, "next", "v");
+    assert_eq!(events.next_data().data["revision"], written, "an open watch goes on");
 }

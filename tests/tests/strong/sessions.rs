@@ -1,6 +1,8 @@
 //! Sessions, in which a repeated write is carried out only once.
 
-use kv_tests::{Answer, NodeProcess};
+use std::thread;
+
+use kv_tests::{Answer, HttpClient, NodeProcess, TIMEOUT};
 use serde_json::json;
 
 use super::{at, cluster, put, refused, revision};
@@ -85,4 +87,30 @@ fn invalid_session_headers_are_refused() {
     let first = node.call("POST", "/v1/strong/batch", &headers, batch.as_bytes()).is(200);
     let again = node.call("POST", "/v1/strong/batch", &headers, batch.as_bytes()).is(200);
     assert_eq!(first.unwrap().json(), again.unwrap().json());
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_flood_of_new_sessions_ends_none_that_is_in_use() {
+    let node = &cluster(1, &[]).nodes[0];
+    let unused = open(node);
+    let session = open(node);
+    let first = write(node, &session, 1, 0, "one").expect(200);
+
+    let url = node.url("/v1/strong/sessions");
+    thread::scope(|scope| {
+        for _ in 0..32 {
+            scope.spawn(|| {
+                let client = HttpClient::new(TIMEOUT);
+                for _ in 0..330 {
+                    kv_tests::eventually("a session is opened", || {
+                        client.call("POST", &url, &[], Some(b"")).is(200)
+                    });
+                }
+            });
+        }
+    });
+
+    assert_eq!(write(node, &session, 1, 0, "one").expect(200).json(), first.json());
+    assert_eq!(write(node, &unused, 1, 0, "two").expect(409).json()["code"], "session_expired");
 }

@@ -70,7 +70,11 @@ pub enum Invalid {
         "a lease needs an id other than 0, and must live from 1 ms to 285 years; nothing was changed"
     )]
     Lease,
-    #[error("a revision must be below 2^62; nothing was changed")]
+    #[error(
+        "a shard can be raised only to a revision below {}, because later writes need room below \
+         2^53, where JavaScript's numbers stop being exact; nothing was changed",
+        crate::model::id::Revision::JUMP_END.0
+    )]
     Revision,
     #[error(
         "operation {operation} repeats a key; nothing was changed. A batch must not contain a key \

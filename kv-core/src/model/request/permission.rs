@@ -236,6 +236,7 @@ fn check_strong(request: &StrongRequest, rights: &Rights<'_>) -> Result<(), Lack
             require(rights.uses(Keyspace::Strong))
         }
         StrongRequest::OpenSession { .. }
+        | StrongRequest::OpenSessionFor { .. }
         | StrongRequest::Lease { .. }
         | StrongRequest::Leases { .. } => {
             if may_write_some_key() {

@@ -140,7 +140,7 @@ pub enum StrongRequest {
     Compact {
         /// The shard that counts the revision.
         shard: ShardId,
-        /// The oldest revision that can still be read, and from which on changes can be watched.
+        /// The oldest revision that can still be read. Its changes can be watched too, unless they take much space.
         revision: Revision,
     },
     /// Raises the revision of a shard, so that it does not seem to go back for clients that remember the revisions of
@@ -148,7 +148,7 @@ pub enum StrongRequest {
     Advance {
         /// The shard that counts the revision.
         shard: ShardId,
-        /// The shard's revision is at least this afterwards. It must be below 2⁶².
+        /// The shard's revision is at least this afterwards. It must be below [`Revision::JUMP_END`].
         revision: Revision,
     },
     /// Asks the leader of a shard to hand over. Answered with [`StrongReply::Leader`] when it has begun to.
@@ -174,6 +174,8 @@ pub enum StrongRequest {
     /// Asks how far the large deletes of a revision have come. Answered with [`StrongReply::Deletion`]. A node sends
     /// this request itself, to count the deleted keys before it answers a transaction.
     Deletion { shard: ShardId, revision: Revision },
+    /// Like [`Self::OpenSession`], and says for whom. A client that opens too many sessions then ends only its own.
+    OpenSessionFor { shard: ShardId, owner: SessionOwner },
 }
 
 impl StrongRequest {
@@ -188,6 +190,7 @@ impl StrongRequest {
         match self {
             Self::Write { .. }
             | Self::OpenSession { .. }
+            | Self::OpenSessionFor { .. }
             | Self::Compact { .. }
             | Self::Advance { .. } => true,
             Self::Transact { transaction, .. } => transaction.writes(),
@@ -261,6 +264,15 @@ pub enum Action {
 /// shard derives from the entry of its Raft log that opened the session.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session(pub Vec<Index>);
+
+/// The client that has opened a session, as a hash of its name or address.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SessionOwner(pub u64);
+
+impl SessionOwner {
+    /// The common owner of all sessions that were opened without one.
+    pub const UNKNOWN: Self = Self(0);
+}
 
 /// Identifies a write, so that it is carried out at most once. A client that repeats the write gets the
 /// first answer again (Ongaro's dissertation, 6.3). A different request with the same number is refused.

@@ -14,12 +14,15 @@
 //!    later ones must yield to it.
 
 use alloc::collections::{BTreeMap, VecDeque};
+use alloc::string::ToString;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 use core::net::{IpAddr, Ipv6Addr};
 
+use crate::model::request::strong::SessionOwner;
 use crate::model::time::{Micros, Mono};
+use crate::primitives::hash;
 
 /// A request may overtake a waiting one of its own client that is at least this many times as large, even an overdue
 /// one. A client may be a proxy, and the large requests of one of its users must not shut out the others.
@@ -122,6 +125,13 @@ impl Client {
             }
             address => address,
         })
+    }
+}
+
+impl From<&Client> for SessionOwner {
+    fn from(client: &Client) -> Self {
+        // No address contains a space, and the text of each other client does. So different clients have different texts.
+        Self(hash::of(client.to_string().as_bytes()))
     }
 }
 

@@ -20,7 +20,7 @@ use super::{FOUNDING_ENTRY, Placement};
 use crate::format::check::StoppedReplica;
 use crate::model::auth::KeyRange;
 use crate::model::event::EventKind;
-use crate::model::id::{Index, Replica, ShardId};
+use crate::model::id::{Index, Replica, Revision, ShardId};
 use crate::model::message::cluster::ReplicaReport;
 use crate::model::message::raft::{EntryId, Membership, RaftMessage};
 use crate::model::request::ReplyLimit;
@@ -196,7 +196,10 @@ pub(crate) fn first_commands(survivor: Option<&Group>, now: Wall) -> Vec<Bytes> 
             .encode_with(portion, WorkLimit::USUAL)
     };
     let rewrites = keys.into_iter().map(rewrite);
-    core::iter::once(Change::Resume(now)).chain(rewrites).map(encode).collect()
+    core::iter::once(Change::Resume(Revision::usable_clock(now)))
+        .chain(rewrites)
+        .map(encode)
+        .collect()
 }
 
 /// Writes a key again as it is, if it exists.

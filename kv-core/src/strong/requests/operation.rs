@@ -15,8 +15,9 @@ use super::validation;
 use crate::model::error::{Conflict, Invalid, RequestError, Unavailable, Unknown};
 use crate::model::id::{NodeId, ShardId};
 use crate::model::message::CorrelationId;
+use crate::model::release::ClusterVersion;
 use crate::model::request::strong::{
-    Action, Freshness, LeaseAction, SessionSeq, StrongRequest, WriteOperation,
+    Action, Freshness, LeaseAction, SessionOwner, SessionSeq, StrongRequest, WriteOperation,
 };
 use crate::model::request::{ReplyLimit, Request};
 use crate::model::time::{Micros, Mono};
@@ -126,6 +127,15 @@ impl Operation {
     ) -> Result<Self, RequestError> {
         validation::check(env, &request)?;
         let shard = validation::shard_of(env, &request)?;
+        // The request may be forwarded to a node of an earlier release, which knows no owners.
+        let request = match request {
+            StrongRequest::OpenSessionFor { shard, .. }
+                if env.layout.version < ClusterVersion::FAIR_SESSIONS =>
+            {
+                StrongRequest::OpenSession { shard }
+            }
+            request => request,
+        };
         let bytes = bytes_of(&request);
         let timeout = rules::timeout(timeout, env.settings);
 
@@ -220,7 +230,11 @@ impl Operation {
     /// Whether this is a write whose outcome matters to the client. Opening a session does not count, because a session
     /// that nobody knows of is harmless.
     pub(super) fn has_effect(&self) -> bool {
-        self.request.writes() && !matches!(self.request, StrongRequest::OpenSession { .. })
+        let opens_session = matches!(
+            self.request,
+            StrongRequest::OpenSession { .. } | StrongRequest::OpenSessionFor { .. }
+        );
+        self.request.writes() && !opens_session
     }
 
     /// Whether the operation may have changed something, or may still do so.
@@ -276,7 +290,7 @@ pub(super) fn unknown_outcome() -> RequestError {
 }
 
 /// The change that an operation makes to its shard. `None` if it only reads.
-pub(super) fn change_of(operation: &Operation) -> Option<Change> {
+pub(super) fn change_of(env: &Env<'_>, operation: &Operation) -> Option<Change> {
     let Operation { request, shard, reply_limit, .. } = operation;
     // A client's session consists of one session in each shard. Pick the one in this shard.
     let id_of = |id: &SessionSeq| WriteId {
@@ -295,9 +309,10 @@ pub(super) fn change_of(operation: &Operation) -> Option<Change> {
             reply_limit: *reply_limit,
             id: session.as_ref().map(id_of),
         },
-        StrongRequest::OpenSession { .. } => Change::OpenSession,
+        StrongRequest::OpenSession { .. } => Change::open_session(env, SessionOwner::UNKNOWN),
+        StrongRequest::OpenSessionFor { owner, .. } => Change::open_session(env, owner),
         StrongRequest::Lease { id, action, scope } => Change::Lease { id, action, scope },
-        StrongRequest::Compact { revision, .. } => Change::Compact(revision),
+        StrongRequest::Compact { revision, .. } => Change::compact(env, revision),
         StrongRequest::Advance { revision, .. } => Change::Advance(revision),
         StrongRequest::Get { .. }
         | StrongRequest::Scan { .. }

@@ -31,7 +31,7 @@ impl Operations {
         // The shards know their gathered writes only by id. The closure looks up the change and the size of each.
         let proposals = shards.next_proposals(env, |id| {
             let operation = self.open.get(&id)?;
-            Some((change_of(operation)?, operation.bytes))
+            Some((change_of(env, operation)?, operation.bytes))
         });
 
         let mut pending_bytes = 0;

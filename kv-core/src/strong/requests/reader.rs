@@ -136,6 +136,7 @@ impl<'a> Reader<'a> {
             StrongRequest::Deletion { revision, .. } => self.state.deletion_progress(*revision),
             StrongRequest::Write { .. }
             | StrongRequest::OpenSession { .. }
+            | StrongRequest::OpenSessionFor { .. }
             | StrongRequest::Leader { .. }
             | StrongRequest::Compact { .. }
             | StrongRequest::Advance { .. }
@@ -188,6 +189,10 @@ impl<'a> Reader<'a> {
         };
 
         let cut_at = if with_previous {
+            // The feed may have changes that the history has lost, and only the history has the replaced records.
+            if let Some(first) = changes.first() {
+                self.view.check_watch(first.revision.previous())?;
+            }
             self.view.add_previous(&mut changes, self.bounds.bytes)?
         } else {
             None

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, Invalid, RequestError};
-use crate::model::id::{LeaseId, ShardId};
+use crate::model::id::{LeaseId, Revision, ShardId};
 use crate::model::request::strong::{
     Action, LEASE_TTL_MAX, LeaseAction, Lifetime, OPERATIONS_MAX, PAGE_MAX, SessionSeq, Step,
     StrongRequest, TTL_MAX, Transaction, WriteOperation,
@@ -17,10 +17,6 @@ use crate::model::ring::tag;
 use crate::model::settings::{STRONG_KEY_BYTES_MAX, Setting};
 use crate::model::time::Micros;
 use crate::strong::Env;
-
-/// `Advance` may raise a shard's revision only to below this number. Clients of etcd keep revisions in an `i64`, and
-/// later writes need room to count on.
-const REVISION_END: u64 = 1 << 62;
 
 /// How many bytes a batch may have beyond one value of the maximum size, mainly for its keys.
 const BATCH_EXTRA: u64 = 64 << 10;
@@ -53,6 +49,7 @@ pub(super) fn shard_of(env: &Env<'_>, request: &StrongRequest) -> Result<ShardId
         | StrongRequest::ChangesOf { shard, .. }
         | StrongRequest::Deletion { shard, .. }
         | StrongRequest::OpenSession { shard }
+        | StrongRequest::OpenSessionFor { shard, .. }
         | StrongRequest::Leases { shard, .. }
         | StrongRequest::Compact { shard, .. }
         | StrongRequest::Advance { shard, .. }
@@ -124,7 +121,7 @@ pub(super) fn check(env: &Env<'_>, request: &StrongRequest) -> Result<(), Reques
         {
             Err(Invalid::Lease.into())
         }
-        StrongRequest::Advance { revision, .. } if REVISION_END <= revision.0 => {
+        StrongRequest::Advance { revision, .. } if Revision::JUMP_END <= *revision => {
             Err(Invalid::Revision.into())
         }
         StrongRequest::Scan { limit, .. } if (1..=PAGE_MAX).contains(limit) => Ok(()),

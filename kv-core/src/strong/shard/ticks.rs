@@ -12,10 +12,13 @@
 use super::clock::LAG_MAX;
 use crate::model::id::{Index, ShardId};
 use crate::model::limit::Limit;
+use crate::model::release::ClusterVersion;
 use crate::model::settings::Setting;
 use crate::model::time::{LogTime, Micros};
 use crate::strong::Env;
-use crate::strong::command::{Change, Command, Portion, Retention, first_portion};
+use crate::strong::command::{
+    Change, Command, KEPT_REVISION_BYTES_MAX, Portion, Retention, first_portion,
+};
 use crate::strong::full_disk::is_out_of_space;
 use crate::strong::state::{Applied, State, WorkLimit};
 
@@ -42,6 +45,8 @@ pub(super) struct Ticks {
     in_log: Option<Index>,
     /// Whether this replica leads, and a tick should remove history.
     has_excess_history: bool,
+    /// Whether this replica leads, and should discard the changes of the latest revision, which no tick removes.
+    has_excess_in_latest_revision: bool,
     /// How many keys clients have changed while a tick was due. The next tick does that much more work, or else large
     /// batches of writes would outpace the ticks.
     changes_while_due: u32,
@@ -69,11 +74,16 @@ impl Ticks {
         self.in_log = None;
     }
 
-    /// Updates `has_excess_history`, and returns whether the shard needs a tick or a step, now or later. `stamp` is
+    /// Looks for excess history, and returns whether the shard needs a tick or a step, now or later. `stamp` is
     /// `None` on a follower.
     pub(super) fn review(&mut self, env: &Env<'_>, state: &State, stamp: Option<LogTime>) -> bool {
-        self.has_excess_history =
-            stamp.is_some_and(|now| state.has_excess_history(retention(env, state.shard()), now));
+        self.has_excess_history = false;
+        self.has_excess_in_latest_revision = false;
+        if let Some(now) = stamp {
+            let retention = retention(env, state.shard());
+            self.has_excess_history = state.has_excess_history(retention, now);
+            self.has_excess_in_latest_revision = should_discard_latest(env, state, retention, now);
+        }
         self.due_at(state).is_some()
     }
 
@@ -89,6 +99,11 @@ impl Ticks {
         }
 
         let shard = state.shard();
+        // A write may have followed since the review, and its revision must stay.
+        if should_discard_latest(env, state, retention(env, shard), stamp) {
+            self.propose(env, shard, stamp, Change::compact(env, state.revision()));
+        }
+
         if self.tick_due_at(state).is_some_and(|at| at <= stamp) {
             let usual = env.settings.limit(WORK_PER_TICK) as u32;
             let catch_up = core::mem::take(&mut self.changes_while_due);
@@ -130,12 +145,19 @@ impl Ticks {
     /// A new leader continues from that clock. If the clock were a minute behind, every key would live a minute longer.
     fn tick_due_at(&self, state: &State) -> Option<LogTime> {
         let clock = state.clock();
-        if self.has_excess_history {
+        if self.has_excess_history || self.has_excess_in_latest_revision {
             Some(clock)
         } else {
             state.next_expiry().map(|at| at.min(clock + LAG_MAX))
         }
     }
+}
+
+/// Whether the changes of the latest revision take much space, and have been kept for long enough.
+fn should_discard_latest(env: &Env<'_>, state: &State, retention: Retention, now: LogTime) -> bool {
+    let kept_bytes_max = env.settings.limit(KEPT_REVISION_BYTES_MAX) as u64;
+    env.layout.version >= ClusterVersion::WHOLE_COMPACTION
+        && state.has_excess_in_latest_revision(retention, kept_bytes_max, now)
 }
 
 /// How much history a shard should keep now. Full disks shorten its age, and all shards share the bytes equally.

@@ -6,23 +6,27 @@
 //! *Compacting* only raises the oldest revision that may be read. The events are removed by *ticks*, which are entries
 //! that the leader appends by itself. Each tick removes a limited number, so no step takes long, and all replicas
 //! remove the same ones. Ticks also remove what exceeds the *retention*, a limit on the age and size of the history.
-//! The last revision always stays, because clients watch from the revision that they have just read.
+//!
+//! Clients watch from the revision that they have just read or compacted to, so its events usually stay. But one delete
+//! may have replaced all the data. So the changes of such a revision are *discarded* if they take much space: it can
+//! still be read, but a watch of it is refused as compacted. If it is the latest revision, an empty one follows it, so
+//! that a client which reads again finds a revision from which it can watch.
 //!
 //! A `View` is the state of a shard as of the last applied entry. A `Draft` collects the changes of the next entry.
 
 mod changes;
 
 pub(in crate::strong) use self::changes::Bounds;
-use super::View;
 use super::pending_effects::Draft;
-use crate::format::strong::{Event, EventPlace, EventWithOldValue, History};
+use super::{Failure, View};
+use crate::format::strong::{Discarded, Event, EventPlace, EventWithOldValue, History};
 use crate::format::{self, Record as _};
 use crate::model::error::{Conflict, ReadFault};
 use crate::model::id::{Revision, ShardId};
 use crate::model::request::RECORD_BYTES;
 use crate::model::time::{LogTime, Micros};
 use crate::primitives::injected_bugs::{Bug, is_injected};
-use crate::storage::{Item, Scan, Store};
+use crate::storage::{Direction, Item, Scan, Store};
 use crate::strong::command::Retention;
 use crate::strong::store_key;
 
@@ -31,6 +35,9 @@ use crate::strong::store_key;
 /// With a retention of 8 hours and 8 MiB, a tick is due once the oldest event is 9 hours old, or the history exceeds
 /// 8 MiB. A tick then removes events until the history is within 8 hours and 7 MiB.
 const SLACK_DIVISOR: u64 = 8;
+
+/// The changes of the latest revision stay at least this long whatever the retention is, so that watches get them.
+const LATEST_AGE_MIN: Micros = Micros::from_millis(5_000);
 
 const UNDECODABLE: ReadFault = ReadFault::Undecodable("the history of a shard");
 
@@ -59,6 +66,22 @@ impl History {
         Ok(())
     }
 
+    /// The oldest revision whose changes can be watched.
+    pub(super) fn oldest_watchable(&self) -> Revision {
+        self.oldest.max(self.discarded.0.next())
+    }
+
+    /// Whether all events belong to the `current` revision, and are beyond the retention.
+    pub(super) fn has_only_outdated(
+        &self,
+        current: Revision,
+        retention: Retention,
+        now: LogTime,
+    ) -> bool {
+        let Some((revision, at)) = self.first else { return false };
+        revision == current && at + LATEST_AGE_MIN <= now && self.exceeds(retention, at, now)
+    }
+
     /// Whether a tick is due to remove some of the history.
     pub(super) fn has_excess(&self, current: Revision, retention: Retention, now: LogTime) -> bool {
         let Some((revision, at)) = self.first else { return false };
@@ -75,9 +98,13 @@ impl History {
         retention: Retention,
         now: LogTime,
     ) -> bool {
-        let is_compacted = revision < self.oldest;
-        let exceeds_retention = at + retention.age <= now || self.bytes > retention.bytes;
-        is_compacted || (revision < current && exceeds_retention)
+        let is_compacted = revision < self.oldest_watchable();
+        is_compacted || (revision < current && self.exceeds(retention, at, now))
+    }
+
+    /// Whether the history is too large, or its oldest event, which was made at the time `at`, is too old.
+    fn exceeds(&self, retention: Retention, at: LogTime, now: LogTime) -> bool {
+        at + retention.age <= now || self.bytes > retention.bytes
     }
 }
 
@@ -114,7 +141,51 @@ impl Event {
     }
 }
 
+impl View<'_> {
+    /// Whether the events of a revision, with the records that they have replaced, take more than `bytes_max`.
+    fn is_revision_larger(&self, revision: Revision, bytes_max: u64) -> Result<bool, ReadFault> {
+        let mut bytes = 0;
+        let first = store_key::history(self.shard, revision, 0);
+        let end = store_key::history(self.shard, revision.next(), 0);
+        let mut scan = self.store.scan(&first, Some(&end), Direction::Forward);
+        while let Some(item) = scan.next(self.disk)? {
+            bytes += StoredEvent::of(&item)?.event.bytes();
+            if bytes > bytes_max {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
 impl Draft {
+    /// Makes `revision` the oldest one that can be read, and discards its changes if they take more than
+    /// `kept_bytes_max`. Ticks remove them later.
+    pub(super) fn compact_whole(
+        &mut self,
+        view: &View<'_>,
+        revision: Revision,
+        kept_bytes_max: u64,
+    ) -> Result<(), Failure> {
+        let current = self.info.revision;
+        let history = &mut self.info.history;
+        let has_changes = (history.oldest_watchable()..=current).contains(&revision);
+        let is_large = has_changes && view.is_revision_larger(revision, kept_bytes_max)?;
+        if !is_large {
+            return Ok(history.compact(revision, current)?);
+        }
+
+        // The revision may be the oldest one already, as after a delete on a full disk.
+        history.oldest = revision;
+        history.discarded = Discarded(revision);
+        self.batch
+            .put_record(store_key::kind(self.shard, store_key::DISCARDED), &history.discarded);
+        if revision == current {
+            self.info.revision = current.next();
+        }
+        Ok(())
+    }
+
     /// Removes up to `events_max` of the oldest events, as far as they are compacted or exceed the retention. The scan
     /// may begin at `first_event`, because no event is before that place.
     pub(super) fn remove_history(
@@ -161,7 +232,10 @@ impl Draft {
                 self.batch.remove(store_key::large_value(self.shard, place));
             }
             // A revision that lacks even one event can no longer be watched. Its other events now count as compacted.
-            history.oldest = history.oldest.max(revision.next());
+            // A discarded revision counts as such already, and stays readable.
+            if revision != history.discarded.0 {
+                history.oldest = history.oldest.max(revision.next());
+            }
             history.bytes -= event.bytes();
             self.removed_history += event.bytes();
             removed += 1;

@@ -309,7 +309,7 @@ impl Draft {
         self.freed += size;
 
         // A revision that is compacted needs no more history.
-        let is_in_history = self.info.history.oldest <= revision;
+        let is_in_history = self.info.history.oldest_watchable() <= revision;
         if is_in_history {
             let is_delete = true;
             self.add_event(key, Some(old), is_delete, EventPlace { revision, position }, at);

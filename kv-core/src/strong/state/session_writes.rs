@@ -10,17 +10,18 @@
 //! A session also remembers a *digest*, or hash, of each request. Entries from before cluster version 5 follow
 //! `SessionRules::Version4`, which know neither large replies nor digests.
 
+use alloc::borrow::Cow;
 use alloc::vec::Vec;
 
 use super::pending_effects::Draft;
 use super::{Failure, State, View};
 use crate::format;
 use crate::format::strong::{
-    CheckedSession, ReplyPart, RequestDigest, SessionAnswer, SessionReply,
+    CheckedSession, ReplyPart, RequestDigest, SessionAnswer, SessionReply, SessionWithOwner,
 };
 use crate::model::error::{Conflict, ReadFault, RequestError};
 use crate::model::id::Index;
-use crate::model::request::strong::StrongReply;
+use crate::model::request::strong::{SessionOwner, StrongReply};
 use crate::primitives::{codec, hash};
 use crate::storage::Key;
 use crate::strong::command::{Change, WriteId};
@@ -71,12 +72,22 @@ impl State {
         let expiring = draft.ended_sessions.len();
         let replaced = self.sessions.session_to_replace(clock, expiring, draft.session_rules)?;
         draft.ended_sessions.extend(replaced);
+        Ok(draft.add_session(SessionOwner::UNKNOWN))
+    }
 
-        // The index of the entry names the session. After a restore or a recovery, the log repeats indexes, so
-        // `session_base` is added to keep the names unique.
-        let name = Index(draft.info.session_base.saturating_add(draft.info.applied.0));
-        draft.session = Some((name, CheckedSession::opened(clock)));
-        Ok(name)
+    /// Like [`Self::open_session`], but the use and the owners of the sessions decide which one ends.
+    pub(super) fn open_session_for(
+        &self,
+        draft: &mut Draft,
+        owner: SessionOwner,
+        sessions_max: u32,
+    ) -> Index {
+        // A session that expires with this entry makes room already.
+        if draft.ended_sessions.is_empty() {
+            let replaced = self.sessions.least_needed(draft.info.clock, sessions_max as usize);
+            draft.ended_sessions.extend(replaced);
+        }
+        draft.add_session(owner)
     }
 
     /// Calls `write` to carry out a change, and remembers the reply in the session of the change, if it has one.
@@ -133,8 +144,14 @@ impl State {
             draft.batch.remove(key);
         }
 
-        // Replicas of the old and the new release must store the same bytes, so use the old form where possible.
         let key = store_key::session(self.shard, *name);
+        if session.owner != SessionOwner::UNKNOWN {
+            let record = SessionWithOwner { owner: session.owner, session: Cow::Borrowed(session) };
+            draft.batch.put_record(key, &record);
+            return;
+        }
+
+        // Replicas of the old and the new release must store the same bytes, so use the old form where possible.
         match session.as_version_4() {
             Some(old_form) => draft.batch.put_record(key, &old_form),
             None => draft.batch.put_record(key, session),
@@ -157,6 +174,16 @@ impl State {
 }
 
 impl Draft {
+    /// Adds a new session, and returns its name.
+    fn add_session(&mut self, owner: SessionOwner) -> Index {
+        // The index of the entry names the session. After a restore or a recovery, the log repeats indexes, so
+        // `session_base` is added to keep the names unique.
+        let name = Index(self.info.session_base.saturating_add(self.info.applied.0));
+        let session = CheckedSession { owner, ..CheckedSession::opened(self.info.clock) };
+        self.session = Some((name, session));
+        name
+    }
+
     /// Returns what the session must remember of a reply: a small reply itself, or the size of a large one. A large
     /// reply is added to the store.
     fn keep_reply(&mut self, id: WriteId, reply: &StrongReply) -> Result<SessionReply, Failure> {

@@ -2,6 +2,7 @@
 
 mod deletions;
 mod large_values;
+mod last_revision;
 mod sessions;
 
 use alloc::format;

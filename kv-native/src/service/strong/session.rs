@@ -8,7 +8,7 @@
 use futures_util::{StreamExt, TryStreamExt, stream};
 use kv_core::model::error::{Conflict, RequestError};
 use kv_core::model::id::Index;
-use kv_core::model::request::strong::{Session, StrongReply, StrongRequest};
+use kv_core::model::request::strong::{Session, SessionOwner, StrongReply, StrongRequest};
 use kv_core::model::time::Micros;
 
 use super::{SHARDS_AT_ONCE, Strong, revisions};
@@ -18,8 +18,9 @@ use crate::service::Error;
 impl Strong<'_> {
     /// Opens a session in every shard, and returns its token.
     pub(crate) async fn open_session(self, timeout: Option<Micros>) -> Result<String, Error> {
+        let owner = SessionOwner::from(self.service.reservation().client());
         let open = |shard| async move {
-            match self.request(StrongRequest::OpenSession { shard }, timeout).await? {
+            match self.request(StrongRequest::OpenSessionFor { shard, owner }, timeout).await? {
                 StrongReply::Session(id) => Ok(id),
                 other => Err(Error::unexpected(&other)),
             }

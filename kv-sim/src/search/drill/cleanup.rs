@@ -255,7 +255,7 @@ fn is_mostly_free(cluster: &Cluster, used_before: u64, used_at_peak: u64) -> boo
 }
 
 /// The bytes on the disks of all running nodes.
-fn used_bytes(cluster: &Cluster) -> u64 {
+pub(super) fn used_bytes(cluster: &Cluster) -> u64 {
     let disks = cluster.running().into_iter().filter_map(|node| cluster.world.disk(node));
     disks.map(MemoryDisk::used).sum()
 }

@@ -212,10 +212,13 @@ impl Transaction {
         self.0.iter().map(|step| step.bytes() as u64).sum()
     }
 
-    /// The number of steps and compares in the transaction.
+    /// The number of steps and compares in the transaction. A condition at its beginning is no step: in every API, that
+    /// is the transaction itself.
     #[must_use]
     pub fn length(&self) -> usize {
-        self.0.iter().map(|step| 1 + step.compares().len()).sum()
+        let all: usize = self.0.iter().map(|step| 1 + step.compares().len()).sum();
+        let begins_with_condition = matches!(self.0.first(), Some(Step::If { .. }));
+        all - usize::from(begins_with_condition)
     }
 
     /// Checks everything about the transaction that does not depend on the stored data.

@@ -98,7 +98,7 @@ impl<'a> RevisionCollector<'a> {
 impl View<'_> {
     /// Refuses a watch of the changes after a revision if some of them are compacted.
     pub(in crate::strong) fn check_watch(&self, after: Revision) -> Result<(), Conflict> {
-        let oldest = self.info.history.oldest;
+        let oldest = self.info.history.oldest_watchable();
         if after.next() < oldest { Err(Conflict::Compacted { oldest }) } else { Ok(()) }
     }
 
@@ -155,7 +155,8 @@ impl View<'_> {
         counts_previous: bool,
         bounds: Bounds,
     ) -> Result<(Vec<KeyChange>, Option<u32>), Failure> {
-        // Called only to refuse a revision that is compacted, or in the future.
+        // These calls only refuse a revision that is compacted, or in the future.
+        self.check_watch(revision.previous())?;
         self.revision_to_read(Some(revision))?;
         if self.deletions.may_extend(revision, keys) {
             // The revision is not complete yet, so the watch must ask for the same part again.

@@ -4,10 +4,10 @@ use alloc::vec;
 
 use super::*;
 use crate::format::Record;
-use crate::format::strong::{Session, WriteId};
+use crate::format::strong::{Session, SessionWithOwner, WriteId};
 use crate::model::error::Invalid;
 use crate::model::release::ClusterVersion;
-use crate::model::request::strong::SESSION_TTL;
+use crate::model::request::strong::{SESSION_TTL, SessionOwner};
 use crate::model::time::Wall;
 
 const OLD: ClusterVersion = ClusterVersion(4);
@@ -132,4 +132,25 @@ fn a_full_disk_takes_a_new_session_but_no_large_reply() {
     machine.keeps_history = false;
     assert_eq!(machine.propose(NEW, put_and_read(1, 9_000)), Err(RequestError::Full));
     assert_eq!(machine.view().get(b"k"), Ok(None));
+}
+
+#[test]
+fn a_session_keeps_its_owner_through_writes_and_restarts() {
+    let version = ClusterVersion::FAIR_SESSIONS;
+    let open = |owner| Change::OpenSessionFor { owner: SessionOwner(owner), sessions_max: 32 };
+    let mut machine = Machine::new();
+    assert_eq!(machine.propose(version, open(1)), Ok(StrongReply::Session(NAME)));
+    let first = machine.propose(version, put_and_read(1, 1)).unwrap();
+    assert_eq!(machine.session_tag(), SessionWithOwner::TAG);
+
+    for _ in 0..50 {
+        let Ok(StrongReply::Session(session)) = machine.propose(version, open(2)) else { panic!() };
+        let mut write = put_and_read(1, 1);
+        let Change::Transact { id: Some(id), .. } = &mut write else { unreachable!() };
+        id.session = session;
+        machine.propose(version, write).unwrap();
+        machine.reopen();
+    }
+    assert_eq!(machine.state.sessions.ids().count(), 32);
+    assert_eq!(machine.propose(version, put_and_read(1, 1)), Ok(first));
 }
