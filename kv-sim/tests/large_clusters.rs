@@ -10,7 +10,7 @@ use kv_sim::nemesis::Nemesis;
 use kv_sim::trial::{self, Plan, Requirements, Schedule};
 use kv_sim::{Action, InFlight, SimConfig, World};
 
-use crate::{act, pass};
+use crate::{act, pass, test_or_soak};
 
 const NODES: u16 = 20;
 
@@ -171,6 +171,28 @@ fn a_tenth_of_every_search_has_thirteen_nodes_or_more() {
     }
     // Some tests try only every eighth seed.
     assert_eq!((0..80).step_by(8).filter(is_large).count(), 1);
+}
+
+#[test]
+fn one_varied_run_in_two_hundred_has_thirty_to_fifty_nodes() {
+    let plan = Plan { varied: true, ..Plan::default() };
+    let nodes_of = |seed| Nemesis::new(seed, &plan).config().nodes;
+    let huge: Vec<u16> = (1_000..3_000).map(nodes_of).filter(|nodes| *nodes > 16).collect();
+    assert_eq!(huge.len(), 10);
+    assert!(huge.iter().all(|nodes| (30..=50).contains(nodes)), "{huge:?}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn clusters_of_thirty_and_fifty_recover_from_crashes_and_cuts() {
+    let faults = "crash,cut".parse().unwrap();
+    for (nodes, seeds) in [(30, test_or_soak(3, 60)), (50, test_or_soak(1, 10))] {
+        let plan = Plan { nodes: Some(nodes), faults, varied: true, ..Plan::default() };
+        for seed in 1..=seeds {
+            let violation = trial::of_seed(seed, &plan).unwrap().violation;
+            assert_eq!(violation, None, "seed {seed} with {nodes} nodes");
+        }
+    }
 }
 
 /// Large clusters build up such a backlog by themselves on the narrowest links. One large value does it here.

@@ -5,7 +5,7 @@
 //! The mixed clients write their own keys, so they do not disturb the checks of the clients that use single keys.
 
 pub(crate) mod batches;
-mod eventual_watch;
+pub(crate) mod eventual_watch;
 pub(crate) mod scans;
 pub(crate) mod shared_session;
 pub(crate) mod strong_watch;
@@ -47,7 +47,7 @@ pub(super) const CLIENTS: &[Recipe] = &[
     recipe(400, || Box::new(unique_keys::Writer::new(Keyspace::Causal))),
     recipe(400, || Box::new(scans::Scanner::new(Keyspace::Eventual))),
     recipe(400, || Box::new(scans::Scanner::new(Keyspace::Causal))),
-    recipe(100, || Box::new(eventual_watch::Watcher::default())),
+    recipe(eventual_watch::LONGEST_PAUSE_MS, || Box::new(eventual_watch::Watcher::default())),
     recipe(100, || Box::new(users::User::default())),
     recipe(100, || Box::new(users::User::default())),
     recipe(100, || Box::new(users::User::default())),

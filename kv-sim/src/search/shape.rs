@@ -24,6 +24,9 @@ const REPLICAS_MAX: u64 = 5;
 /// change between the two ways, when it loses a member.
 const LARGE_SIZES: [u16; 4] = [13, 13, 14, 16];
 
+/// The sizes of the rare huge clusters, in which anything that goes from member to member takes too long.
+const HUGE_SIZES: [u16; 4] = [30, 30, 40, 50];
+
 /// With these short timeouts, a new leader is elected before the requests of clients time out.
 const FAST_ELECTIONS: [(Setting, u64); 2] =
     [(Setting::ElectionTimeoutMs, 150), (Setting::RaftHeartbeatMs, 25)];
@@ -75,7 +78,13 @@ impl Shape {
         let majority = replicas_max / 2 + 1;
 
         let is_large = plan.nodes.is_none() && has_large_cluster(seed);
-        let sizes: &[u16] = if is_large { &LARGE_SIZES } else { &[1, 2, 3, 3, 4, 5, 5, 6, 7] };
+        let sizes: &[u16] = if is_large && plan.varied && has_huge_cluster(seed) {
+            &HUGE_SIZES
+        } else if is_large {
+            &LARGE_SIZES
+        } else {
+            &[1, 2, 3, 3, 4, 5, 5, 6, 7]
+        };
         let nodes = one_of(rng, sizes);
         let (partitions, mut shards) = one_of(rng, &[(8, 1), (16, 2), (32, 2)]);
         if plan.varied {
@@ -161,6 +170,12 @@ fn has_large_cluster(seed: u64) -> bool {
     let last_digit = seed % 10;
     let digit_before = seed / 10 % 10;
     (last_digit + digit_before) % 10 == 7
+}
+
+/// Whether a seed with a large cluster has a huge one, as one seed in 200 does. The first is 398, because such a run
+/// takes as long as dozens of others, and short searches begin with the lowest seeds.
+fn has_huge_cluster(seed: u64) -> bool {
+    seed > 200 && seed % 200 == 198
 }
 
 /// Draws the settings of a network that may be slow, and may lose, duplicate or reorder messages.

@@ -5,6 +5,9 @@
 //! a time, each to any node. To keep that fast enough, no request waits for changes, no value is read, and the watch's
 //! clock stands still. The [drills](crate::drill) check what this leaves out.
 //!
+//! A server asks a member for its next page at once, and so does this client. If that request had to wait for a *pass*
+//! through all other members, a large cluster would write to a feed faster than the client reads it.
+//!
 //! If the watch ends, the client opens a new one. The new watch continues at the same position, unless the old one may
 //! have missed a change.
 
@@ -25,6 +28,16 @@ use crate::clients::client::{ChosenRequest, Client, Situation};
 use crate::clients::requests::Outcome;
 
 const KIND: &str = "eventual: watch";
+
+/// The longest pause between two requests, in milliseconds.
+pub(super) const LONGEST_PAUSE_MS: u64 = 100;
+
+/// The longest time for which the client pauses before it has read the feeds of this many members to their ends.
+///
+/// It needs up to three passes: one to find that its watch has missed a change, one to open another, and one to read.
+pub(crate) fn pauses_to_catch_up(members: u16) -> Micros {
+    Micros::from_millis(3 * u64::from(members) * LONGEST_PAUSE_MS)
+}
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Watcher {
@@ -47,11 +60,14 @@ struct Pending {
 impl Watcher {
     /// Gives the last answer to the watch, and collects its requests. Fails if a new watch must begin.
     fn advance_watch(&mut self, env: &Env<'_>) -> Result<(), End> {
+        let has_backlog = self.has_backlog();
         // At first there is no watch. The error makes the caller open one.
         let watch = self.watch.as_mut().ok_or(End::Missed)?;
+        let mut slot_with_backlog = None;
         if let Some(answer) = self.answer.take()
             && let Some(answered) = self.requests.pop_front()
         {
+            slot_with_backlog = has_backlog.then_some(answered.slot);
             watch.on_answer(env, answered.slot, answer)?;
         }
 
@@ -67,7 +83,11 @@ impl Watcher {
                 Step::Ask(slot, request, _) => match *request {
                     Request::Eventual(EventualRequest::Watch(request)) => {
                         let request = WatchRequest { wait: Micros(0), ..request };
-                        self.requests.push_back(Pending { slot, request });
+                        if slot_with_backlog == Some(slot) {
+                            self.requests.push_front(Pending { slot, request });
+                        } else {
+                            self.requests.push_back(Pending { slot, request });
+                        }
                     }
                     _ => value_reads.push_back(slot),
                 },

@@ -23,6 +23,7 @@ use super::{RECOVERY_LIMIT, Trial};
 use crate::check::answer_deadlines::ANSWER_LIMIT;
 use crate::check::consistency::{Guarantee, Violation};
 use crate::check::{self, Evidence, causal, end_state, receipts, scans, watches};
+use crate::clients::mixed::eventual_watch;
 use crate::search::nemesis::{self, Ending};
 use crate::testbed::Testbed;
 use crate::testbed::action::{Action, ClientOperation};
@@ -48,8 +49,8 @@ const LOAD_DURING_RECOVERY: Micros = Micros::from_millis(3_000);
 /// For how long messages from the attack may still be in flight when the time for recovery begins.
 const LATE_MESSAGES: Micros = Micros::from_millis(2_000);
 
-/// How many times the watches get another `GRACE` to catch up.
-const WATCH_WAITS: u32 = 20;
+/// How long the watches may take to catch up, unless the cluster is so large that their client's pauses take longer.
+const WATCH_LIMIT: Micros = Micros(20 * GRACE.0);
 
 /// How many times the replicas get another `GRACE` to compare their keys.
 const CONVERGENCE_WAITS: u32 = 40;
@@ -378,7 +379,8 @@ impl Trial {
 
         self.act(Action::MixedClients(true));
         self.wait(ANSWER_LIMIT);
-        for _ in 0..WATCH_WAITS {
+        let limit = WATCH_LIMIT.max(eventual_watch::pauses_to_catch_up(self.world.nodes()));
+        for _ in 0..limit.0.div_ceil(GRACE.0) {
             // The check reports a watch that is merely behind as a late answer. Waiting cures no other violation.
             let evidence = Evidence::new(&self.world, &self.history, healthy_since);
             let is_behind = watches::check(&evidence)
