@@ -50,14 +50,15 @@
 //!
 //! Most of the code only makes sure that a wait ends:
 //!
-//! - A replica acknowledges a write once it is on its own disk, and sends it to the others of its shard. They
-//!   apply it after what it depends on, and ask each other for what they lack ([`broadcast`]).
+//! - A replica sends a write to the others of its shard once it is on its own disk. They apply it after what it depends
+//!   on ([`broadcast`]), and ask each other for what they lack ([`inquiries`]).
 //! - Writers pause for a replica whose disk cannot keep up with them ([`delivery`]).
 //! - A replica that is far behind, or begins a new generation, copies its partitions ([`partition_transfer`]).
 //! - A node with a damaged table no longer knows what it has, so it copies its partitions, too ([`state`]).
 //!
 //! The other parts each have one task:
 //!
+//! - The answer to a write waits for a second disk, if there is one ([`second_disk`]).
 //! - A complete scan waits for the writes of all replicas ([`scan_barrier`]).
 //! - A node knows how far it is behind ([`lag`]).
 //! - Once every replica has a write, contexts leave it out ([`stable_writes`]). If that write is a delete, the stores
@@ -74,6 +75,7 @@
 
 mod broadcast;
 mod delivery;
+mod inquiries;
 mod lag;
 pub(crate) mod lookups;
 mod pacing;
@@ -81,6 +83,7 @@ mod partition_transfer;
 mod replica;
 mod reshard_proposals;
 mod scan_barrier;
+mod second_disk;
 mod stable_writes;
 mod state;
 pub mod stored;
@@ -93,7 +96,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::io::outbox::Outbox;
-use crate::model::causality::Seen;
+use crate::model::causality::{Actor, Seen};
 use crate::model::id::{
     BootCount, FileId, Generation, Incarnation, LogPosition, NodeId, PrefetchId, RequestId,
 };
@@ -101,12 +104,13 @@ use crate::model::limit::Limit;
 use crate::model::message::causal::CausalMessage;
 use crate::model::message::correlation_base;
 use crate::model::message::{Hello, Message};
-use crate::model::request::ReplyLimit;
-use crate::model::request::causal::CausalRequest;
+use crate::model::request::causal::{CausalReply, CausalRequest};
+use crate::model::request::{Reply, ReplyLimit};
 use crate::model::ring::layout::Layout;
 use crate::model::ring::sharding::ShardingChange;
 use crate::model::settings::Settings;
 use crate::model::time::{HybridClock, Micros, Mono, Now};
+use crate::model::timers::earliest;
 use crate::peers;
 use crate::requests::{Forward, Origin, UnappliedWrite, Whose, Withdraw, rules};
 use crate::storage::disk::Disk;
@@ -242,6 +246,13 @@ impl Causal {
             CausalMessage::Answer { correlation, result } => {
                 router.on_answer(env, from, correlation, result)
             }
+            CausalMessage::WrittenTwice { correlation, mut reply } => {
+                reply.has_second_copy = true;
+                let result = Ok(Reply::Causal(CausalReply::Key(reply)));
+                router.on_answer(env, from, correlation, Some(Box::new(result)));
+            }
+            // Another replica confirms writes of this one, which may be of an earlier generation.
+            CausalMessage::Stored(seen) => router.on_stored(env, &seen),
             // Another replica sends new writes.
             CausalMessage::Updates(updates) if claims.is_replica() => {
                 replica.on_updates(env, updates, waits);
@@ -355,7 +366,7 @@ impl Causal {
     /// When [`Self::on_timer`] is due.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
-        self.replica.timers.next_deadline()
+        earliest(self.replica.timers.next_deadline(), self.router.next_deadline())
     }
 
     /// Broadcasts the writes that have collected during this turn of the shell. If the tick is due, also repeats what
@@ -367,6 +378,8 @@ impl Causal {
         if has_turn_ended {
             self.replica.end_turn(env);
         }
+
+        self.router.answer_overdue_writes(env);
 
         let is_tick_due = self.replica.timers.take_due_tick(now);
         if is_tick_due {
@@ -486,6 +499,11 @@ impl Withdraw for Causal {
     fn find_write(&self, id: RequestId) -> Option<(UnappliedWrite, Option<Forward>)> {
         self.router.find_write(id)
     }
+}
+
+/// The member that writes as an actor of the current generation.
+fn author_of(env: &Env<'_>, actor: Actor) -> Option<NodeId> {
+    env.layout.causal.replicas(actor.span.start).nth(actor.usual().replica.into())
 }
 
 /// Sends a message once the log is durable up to `after`.

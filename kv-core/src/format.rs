@@ -57,6 +57,7 @@ use crate::model::message::causal::CausalMessage;
 use crate::model::message::cluster::{ClusterCommand, ClusterMessage};
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::eventual::anti_entropy::AntiEntropy;
+use crate::model::message::gossip::GossipMessage;
 use crate::model::message::raft::{Manifest, Payload, RaftBody, RaftMessage};
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::release::ClusterVersion;
@@ -207,6 +208,10 @@ pub fn version_of(message: &Message) -> ClusterVersion {
         Message::Causal(
             CausalMessage::CopyWithKeys { .. } | CausalMessage::PageWithKeys { .. },
         ) => ClusterVersion::COPIES_WITH_KEYS,
+        Message::Causal(CausalMessage::Stored(_) | CausalMessage::WrittenTwice { .. }) => {
+            ClusterVersion::SECOND_DISK
+        }
+        Message::Gossip(GossipMessage::SettingsAre { document, .. }) => document.version(),
         Message::Strong(messages) if messages.iter().any(names_session_owner) => {
             ClusterVersion::FAIR_SESSIONS
         }

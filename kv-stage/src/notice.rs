@@ -65,6 +65,8 @@ pub struct CallReply {
     pub records: Vec<CallRecord>,
     /// What the client has seen, in `eventual` and `causal`.
     pub context: Option<String>,
+    /// On how many disks a write of `causal` is known to be: 1 or 2.
+    pub copies: Option<u8>,
     /// The revision of a write in `strong`.
     pub revision: Option<u64>,
     /// The `after` of a scan's next page, percent-encoded.

@@ -4,7 +4,7 @@
 //! previous one of the same actor, and everything that the write depends on ([`Broadcast::deliverable`]). It keeps the
 //! latest writes of each actor in memory, both held and applied ones, in that actor's *backlog*.
 //!
-//! Nobody acknowledges a broadcast. Instead, each replica tells the others in turn what it has. They answer with a
+//! No broadcast is repeated. Instead, each replica [tells others](super::inquiries) what it has. They answer with a
 //! *repair*: the writes from their backlogs that it lacks, whoever wrote them ([`Broadcast::on_have`]). If the backlogs
 //! do not reach back far enough, the replica must copy its partitions instead.
 //!
@@ -15,7 +15,6 @@
 //! A *generation* lasts until the shards or the members change. In the next one, each replica is a new actor. A *span*
 //! is the range of partitions of a shard. `Claims` holds this replica's `State`, which says what it has applied.
 
-use alloc::boxed::Box;
 use alloc::collections::btree_map::{BTreeMap, Values};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -25,7 +24,7 @@ use super::state::Claims;
 use super::timers::IDLE_TICK;
 use super::{Env, MESSAGE_BYTES, send};
 use crate::format::causal::State;
-use crate::model::causality::{Actor, CausalDot, Seen, partition_of};
+use crate::model::causality::{Actor, CausalDot, Seen, Version, partition_of};
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::causal::{CausalMessage, Update};
 use crate::model::settings::Setting;
@@ -53,9 +52,6 @@ pub(super) struct Broadcast {
 
     /// This replica's writes of the current turn, which have not been broadcast yet.
     unsent: Vec<Arc<Update>>,
-
-    /// The replica that was last asked what this one has missed.
-    last_asked: NodeId,
 }
 
 /// Writes that can be applied in this order, and the state after them.
@@ -184,6 +180,14 @@ impl Broadcast {
         })
     }
 
+    /// The first held write of each actor. The later ones wait behind it.
+    pub(super) fn first_held(&self, state: &State) -> impl Iterator<Item = &Version> {
+        self.backlogs.iter().filter_map(|(actor, backlog)| {
+            let (_, update) = backlog.updates.range(state.next_dot(*actor).counter..).next()?;
+            Some(&update.version)
+        })
+    }
+
     /// Whether the held writes take so much of `bytes_max`, the memory of all backlogs, that their senders must pause.
     pub(super) fn holds_too_much(&self, state: &State, bytes_max: usize) -> bool {
         let held = self
@@ -277,18 +281,6 @@ impl Broadcast {
             if updates.len() == before {
                 return Deliverable { updates, state };
             }
-        }
-    }
-
-    /// Asks the next replica in turn for what this one lacks.
-    pub(super) fn ask_for_missing(&mut self, env: &mut Env<'_>, claims: &Claims) {
-        let Some(actor) = claims.actor() else { return };
-        let peers = claims.shard_peers(env);
-        let next = peers.iter().find(|peer| **peer > self.last_asked).or_else(|| peers.first());
-        if let Some(&peer) = next {
-            self.last_asked = peer;
-            let have = CausalMessage::Have(actor.generation, Box::new(claims.state().seen.clone()));
-            send(env.out, peer, claims.state_at(), have);
         }
     }
 

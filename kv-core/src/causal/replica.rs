@@ -18,6 +18,7 @@ use alloc::sync::Arc;
 
 use super::broadcast::Broadcast;
 use super::delivery::Delivery;
+use super::inquiries::Inquiries;
 use super::lag::Lag;
 use super::pacing::Pacing;
 use super::partition_transfer::{Copies, SentPages};
@@ -43,6 +44,8 @@ pub(super) struct Replica {
     claims: Claims,
     /// The latest writes of the shard, including those that are held until their causes arrive.
     broadcast: Broadcast,
+    /// Whom to ask for the writes that this replica lacks.
+    inquiries: Inquiries,
     /// The received writes that wait for the disk before they can be stored.
     delivery: Delivery,
     /// The copies of partitions that this replica is fetching.
@@ -188,7 +191,8 @@ impl Replica {
         self.apply_held(env);
         // While the disk is behind, the writes that wait for it would seem to be missing, and would be sent again.
         if !self.is_disk_behind() {
-            self.broadcast.ask_for_missing(env, &self.claims);
+            let first_held = self.broadcast.first_held(self.claims.state());
+            self.inquiries.ask(env, &self.claims, first_held);
         }
 
         self.stability.advance(env, &self.claims);

@@ -12,13 +12,14 @@
 //! they have, and waits for that. A *pin* takes the snapshot for a backup, and is routed like a scan.
 //!
 //! A write that waits has had no effect yet. So the node can *withdraw* it, for example to check its caller's rights
-//! again.
+//! again. Once it is in the log, only its answer waits, for a [second disk](super::second_disk).
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::replica::Replica;
 use super::scan_barrier::Barrier;
+use super::second_disk::{Unconfirmed, Written};
 use super::state::Claims;
 use super::stored::version_key;
 use super::timers::BUSY_TICK;
@@ -131,15 +132,23 @@ enum Route {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Router {
     operations: InFlight<Operation>,
+    /// The writes that are done, except for their answers.
+    unconfirmed: Unconfirmed,
 }
 
 impl Router {
     pub(super) fn len(&self) -> usize {
-        self.operations.len()
+        self.operations.len() + self.unconfirmed.len()
+    }
+
+    /// When [`Self::answer_overdue_writes`] is due. All other deadlines are checked in the tick.
+    pub(super) fn next_deadline(&self) -> Option<Mono> {
+        self.unconfirmed.next_deadline()
     }
 
     pub(super) fn cancel(&mut self, id: RequestId) {
         self.operations.cancel(id);
+        self.unconfirmed.cancel(id);
     }
 
     /// Removes and returns the writes that `whose` selects, if they wait here and have changed nothing yet.
@@ -167,9 +176,11 @@ impl Router {
 
     pub(super) fn check_invariants(&self) {
         self.operations.check_invariants();
+        self.unconfirmed.check_invariants();
     }
 
     pub(super) fn give_up_all(&mut self, out: &mut Outbox) {
+        self.unconfirmed.answer_all(out);
         for operation in self.operations.take_all() {
             operation.give_up(out);
         }
@@ -251,6 +262,13 @@ impl Router {
                 operation.forward(env, replica, correlation);
                 WaitsFor::Answer(replica)
             }
+            Route::Served(Reply::Causal(CausalReply::Key(reply)), logged_at)
+                if operation.is_write() =>
+            {
+                let Operation { partition, deadline, .. } = operation;
+                let write = Written { origin, reply, partition, logged_at, deadline };
+                return self.unconfirmed.add(env, own_replica.claims(), write);
+            }
             Route::Served(reply, after) => {
                 origin.limit_wait(env.out, after, operation.deadline, env.settings);
                 return Answer::Causal(Ok(reply)).send_after(env.out, origin, None, after);
@@ -291,6 +309,10 @@ impl Router {
 
         // Try to serve the operation here. If that is not possible, look for a replica that is better placed.
         let other_replica = if own_replica.serves(partition) {
+            // The answer to a write may stay open after the write is served.
+            if operation.is_write() && !self.has_room_for(operation, env.settings) {
+                return Route::Refuse(RequestError::Busy);
+            }
             match operation.try_to_serve(env, own_replica) {
                 Ok(Some((reply, after))) => return Route::Served(reply, after),
                 Err(error) => return Route::Refuse(error),
@@ -356,8 +378,19 @@ impl Router {
 
     /// Whether there is room for another open operation. Some is reserved for changes of the shards.
     fn has_room_for(&self, operation: &Operation, settings: &Settings) -> bool {
-        self.operations.len() < OPERATIONS_MAX - CHANGES_MAX
+        self.len() < OPERATIONS_MAX - CHANGES_MAX
             && self.operations.fits(operation.bytes(), settings)
+            && self.unconfirmed.fits(operation.bytes(), settings)
+    }
+
+    /// Answers the writes that another replica has `stored`.
+    pub(super) fn on_stored(&mut self, env: &mut Env<'_>, stored: &Seen) {
+        self.unconfirmed.on_confirmation(env, stored);
+    }
+
+    /// Answers the writes that no other replica has confirmed in time.
+    pub(super) fn answer_overdue_writes(&mut self, env: &mut Env<'_>) {
+        self.unconfirmed.answer_overdue(env);
     }
 
     /// Handles the answer to a forwarded request. `None` means that the other node has not taken the request.
@@ -390,6 +423,7 @@ impl Router {
         own_replica: &mut Replica,
         peer: NodeId,
     ) {
+        self.unconfirmed.answer_lonely(env, own_replica.claims());
         for operation in
             self.operations.extract(&mut |operation| operation.awaited == WaitsFor::Answer(peer))
         {
@@ -399,6 +433,8 @@ impl Router {
 
     /// Ends the waits that took too long, and those for replicas that have fallen silent.
     pub(super) fn expire(&mut self, env: &mut Env<'_>, own_replica: &mut Replica) {
+        self.unconfirmed.answer_lonely(env, own_replica.claims());
+
         let is_silent = |node| !env.peers.may_answer(node);
         let mut is_over = |operation: &mut Operation| {
             operation.deadline <= env.now.mono

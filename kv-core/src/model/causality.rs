@@ -64,6 +64,14 @@ pub struct CausalContext {
 }
 
 impl CausalContext {
+    /// Whether merging another context would add nothing.
+    #[must_use]
+    pub fn includes(&self, other: &Self) -> bool {
+        other.stamp <= self.stamp
+            && other.writes.floor <= self.writes.floor
+            && other.writes.latest().all(|dot| self.writes.covers(dot))
+    }
+
     /// Adds everything in another context.
     pub fn merge(&mut self, other: &Self) {
         self.writes.merge(&other.writes);

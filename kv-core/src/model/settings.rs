@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 use crate::model::id::NodeId;
 use crate::model::limit::{Limit, Scale};
 use crate::model::memory::Share;
+use crate::model::release::ClusterVersion;
 use crate::model::time::{Micros, Stamp, Wall};
 use crate::primitives::codec;
 use crate::primitives::hash;
@@ -82,6 +83,8 @@ pub enum Setting {
     KeyBytesMax,
     /// How many keys a transaction may examine.
     TransactionKeysMax,
+    /// Whether a write of the causal keyspace waits for a second disk.
+    CausalSecondDisk,
 }
 
 /// The values that a setting accepts.
@@ -116,7 +119,7 @@ pub struct Spec {
 }
 
 /// All settings, each at the index of its discriminant.
-pub const TABLE: [Spec; 25] = [
+pub const TABLE: [Spec; 26] = [
     Spec {
         setting: Setting::Replicas,
         name: "replicas",
@@ -381,6 +384,17 @@ pub const TABLE: [Spec; 25] = [
         trade_off: "A higher limit accepts larger transactions, but a node does nothing else while \
              it applies one.",
     },
+    Spec {
+        setting: Setting::CausalSecondDisk,
+        name: "causal_second_disk",
+        kind: Kind::Switch,
+        default: 1,
+        unit: "",
+        meaning: "Whether a write of causal waits up to a second for the disk of another replica, \
+             while one can be reached. It takes effect from cluster version 6 on.",
+        trade_off: "If it is off, writes are faster, above all between distant nodes, but the loss \
+             of one disk can take acknowledged writes with it.",
+    },
 ];
 
 /// The highest value of [`Setting::KeyBytesMax`]. Such a key still fits into a URL if every byte is escaped.
@@ -407,6 +421,15 @@ impl Setting {
     #[must_use]
     pub fn of_name(name: &str) -> Option<Self> {
         TABLE.iter().find(|spec| spec.name == name).map(|spec| spec.setting)
+    }
+
+    /// The first cluster version whose nodes know this setting. In an earlier one, it cannot be changed.
+    #[must_use]
+    pub fn since(self) -> ClusterVersion {
+        match self {
+            Self::CausalSecondDisk => ClusterVersion::SECOND_DISK,
+            _ => ClusterVersion::OLDEST,
+        }
     }
 
     /// Checks that the setting accepts a value.
@@ -529,6 +552,12 @@ impl Settings {
         // the remaining half.
         let election = self.get(Setting::ElectionTimeoutMs) * 5 / 2;
         Micros::from_millis(election + self.get(Setting::RequestTimeoutMs))
+    }
+
+    /// Whether a write of `causal` waits for a second disk, in a cluster with this version.
+    #[must_use]
+    pub fn wants_second_disk(&self, version: ClusterVersion) -> bool {
+        Setting::CausalSecondDisk.since() <= version && self.is_on(Setting::CausalSecondDisk)
     }
 
     /// The value of a built-in limit. Such a limit is not a setting, but simulations lower it (see `model/limit.rs`).
@@ -662,6 +691,12 @@ impl SettingsDocument {
     #[must_use]
     pub fn choice(&self, setting: Setting) -> Option<&Choice> {
         self.0.get(&setting)
+    }
+
+    /// The first cluster version whose nodes can read this document.
+    #[must_use]
+    pub fn version(&self) -> ClusterVersion {
+        self.0.keys().map(|setting| setting.since()).max().unwrap_or(ClusterVersion::OLDEST)
     }
 
     /// Whether all chosen values are within their ranges.

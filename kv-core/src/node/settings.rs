@@ -14,8 +14,9 @@ use crate::model::error::{Invalid, RequestError};
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, RequestId};
 use crate::model::message::cluster::ClusterCommand;
+use crate::model::release::ClusterVersion;
 use crate::model::request::Reply;
-use crate::model::settings::{Setting, Settings, SettingsDocument};
+use crate::model::settings::{Setting, SettingError, Settings, SettingsDocument};
 use crate::model::time::{Now, Stamp};
 use crate::peers::Peers;
 use crate::raft::groups::Groups;
@@ -64,6 +65,11 @@ impl SettingsInForce {
     ) -> Result<(), RequestError> {
         // This only validates the changes.
         self.values.with(changes).map_err(Invalid::Setting)?;
+        // A member of an earlier release could not read a document with a setting that it does not know.
+        let version = env.cluster.layout().map_or(ClusterVersion::OLDEST, |layout| layout.version);
+        if let Some(&(setting, _)) = changes.iter().find(|(setting, _)| version < setting.since()) {
+            return Err(Invalid::Setting(SettingError::TooNew { setting }).into());
+        }
 
         let current = self.values.get(Setting::Replicas);
         // If N is given several times, the last value counts.

@@ -135,6 +135,8 @@ pub enum Bug {
     DigestIgnored = 142,
     /// A large value of `strong` stays when its record leaves the history.
     OldValueKept = 143,
+    /// Causal: a replica confirms another one's write before it is durable.
+    SecondDiskUnsynced = 150,
 }
 
 /// A constant of the core that the page can alter, to show what it is for.
@@ -266,6 +268,7 @@ impl Bug {
         Self::ArbitrationByArrival,
         Self::StableWithoutAllReplicas,
         Self::ScanIgnoresContext,
+        Self::SecondDiskUnsynced,
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.

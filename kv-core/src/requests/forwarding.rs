@@ -22,6 +22,7 @@ use crate::model::message::eventual::EventualMessage;
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::message::{CorrelationId, Message};
 use crate::model::request::Reply;
+use crate::model::request::causal::CausalReply;
 use crate::model::request::eventual::EventualReply;
 use crate::model::time::Micros;
 
@@ -122,6 +123,9 @@ impl Answer {
             Self::Eventual(result) => {
                 let result = result.map(Box::new);
                 Message::Eventual(EventualMessage::Forwarded { correlation, result })
+            }
+            Self::Causal(Ok(Reply::Causal(CausalReply::Key(reply)))) if reply.has_second_copy => {
+                Message::Causal(CausalMessage::WrittenTwice { correlation, reply })
             }
             Self::Causal(result) => {
                 let result = Some(Box::new(result));

@@ -14,17 +14,19 @@
 //! | returns, compares, hands off or confirms a value | all its siblings, or what replaced them |
 //! | sends a write to be stored | those siblings that the sender itself has written, if it owns the key |
 //! | reports a write as done, also to a client | that write, if the sender itself has made it |
+//! | answers that a write of `causal` has two copies | that write, on another replica's disk ([`causal`]) |
 //! | a message of Raft | see the table in [`kv_core::raft::groups`] |
 //!
 //! Left out:
 //! - answers about the `strong` keyspace, which contain only committed data, already confirmed by a quorum
-//! - the `causal` keyspace, whose trials check instead that crashes lose no write that a client has seen
+//! - the first copy of a write of `causal`: trials check instead that crashes lose no write that a client has seen
 //! - parts of snapshots, because snapshots in the simulation have one part, and storing it also confirms
 //!   entries
 //! - damaged disks, where missing data would prove nothing
 //! - objects sent by anti-entropy: the sender may no longer own them, and may have removed them since
 //! - messages that promise nothing, such as heartbeats
 
+mod causal;
 mod raft;
 
 use alloc::collections::BTreeMap;
@@ -32,10 +34,13 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use kv_core::model::causality::Seen;
 use kv_core::model::id::{GroupId, NodeId};
+use kv_core::model::message::causal::CausalMessage;
 use kv_core::model::message::eventual::EventualMessage;
 use kv_core::model::message::eventual::anti_entropy::AntiEntropy;
 use kv_core::model::message::{CorrelationId, Envelope, Message};
+use kv_core::model::request::causal::KeyReply;
 use kv_core::model::request::eventual::{EventualReply, EventualRequest};
 use kv_core::model::time::Mono;
 use kv_core::model::version::{Dot, Object};
@@ -44,6 +49,7 @@ use kv_core::raft::GroupView;
 use crate::check::consistency::{Guarantee, Violation};
 use crate::testbed::durable_disk::Image;
 use crate::testbed::machine::Machine;
+use causal::SecondCopies;
 use raft::RaftClaims;
 
 /// Checks the messages of one world.
@@ -53,6 +59,7 @@ pub(crate) struct DurabilityChecker {
     /// The requests between nodes that have not been answered yet.
     requests: BTreeMap<RequestName, OpenRequest>,
     raft: RaftClaims,
+    second_copies: SecondCopies,
     /// The durable part of each node's disk, as it was last read.
     images: BTreeMap<u16, Image>,
     violation: Option<Violation>,
@@ -105,6 +112,9 @@ impl DurabilityChecker {
     pub(crate) fn sent(&mut self, to: u16, envelope: &Envelope, from: Sender<'_>) {
         match &envelope.message {
             Message::Eventual(message) => self.check_eventual(to, envelope, message, from),
+            Message::Causal(CausalMessage::Stored(claimed)) => {
+                self.note_second_copies(envelope.to, claimed, from);
+            }
             Message::Raft(messages) => {
                 let needs_disk_check = self.raft.note(envelope, messages);
                 if !needs_disk_check || from.has_damaged_disk() {
@@ -119,6 +129,30 @@ impl DurabilityChecker {
                 }
             }
             _ => {}
+        }
+    }
+
+    /// Notes what a replica of `causal` really has on disk, as it confirms writes to their author.
+    fn note_second_copies(&mut self, author: NodeId, claimed: &Seen, from: Sender<'_>) {
+        if !self.second_copies.is_news(author, claimed) {
+            return;
+        }
+
+        if from.has_damaged_disk() {
+            self.second_copies.note(author, claimed);
+        } else if let Some(on_disk) = current_image(&mut self.images, from).causal_writes() {
+            self.second_copies.note(author, &on_disk);
+        }
+    }
+
+    /// Checks the reply that a node gives to a client of `causal`, for an operation on this key.
+    pub(crate) fn replied_in_causal(&mut self, key: &Bytes, reply: &KeyReply, from: Sender<'_>) {
+        if !self.second_copies.bear_out(key, reply) {
+            let problem = format!(
+                "says that a write of {} has two copies, but no second disk had it",
+                key.escape_ascii()
+            );
+            self.blame(from, &problem);
         }
     }
 
@@ -286,12 +320,17 @@ impl DurabilityChecker {
     }
 
     fn report(&mut self, from: Sender<'_>, claim: &str) {
+        self.blame(from, &format!("{claim}, which is not durable on its disk yet"));
+    }
+
+    /// Keeps the first violation. `problem` says what the sender does wrong.
+    fn blame(&mut self, from: Sender<'_>, problem: &str) {
         if self.violation.is_some() {
             return;
         }
 
         let node = u32::from(from.node) + 1;
-        let description = format!("n{node} {claim}, which is not durable on its disk yet");
+        let description = format!("n{node} {problem}");
         self.violation =
             Some(Violation::new(Guarantee::Durability, [].into(), from.now, description));
     }

@@ -19,6 +19,7 @@ use kv_core::model::message::detour::DetourMessage;
 use kv_core::model::message::{Envelope, Message};
 use kv_core::model::release::ClusterVersion;
 use kv_core::model::request::Reply;
+use kv_core::model::request::causal::CausalReply;
 use kv_core::raft::RaftEvent;
 
 use crate::check::access::AccessChecker;
@@ -110,11 +111,15 @@ impl Monitor {
         outcome: &Outcome,
         key: impl FnOnce() -> Option<&'a Bytes>,
     ) {
-        if let Some(checker) = &mut self.durability
-            && let Ok(Reply::Eventual(reply)) = outcome
-            && let Some(key) = key()
-        {
-            checker.replied(key, reply, sender(testbed, node));
+        let Some(checker) = &mut self.durability else { return };
+        // Only the operations on a single key have one.
+        let Some(key) = key() else { return };
+        match outcome {
+            Ok(Reply::Eventual(reply)) => checker.replied(key, reply, sender(testbed, node)),
+            Ok(Reply::Causal(CausalReply::Key(reply))) => {
+                checker.replied_in_causal(key, reply, sender(testbed, node));
+            }
+            _ => {}
         }
     }
 

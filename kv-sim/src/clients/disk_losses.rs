@@ -1,8 +1,8 @@
 //! Which writes of the `causal` keyspace were lost with a disk.
 //!
-//! A causal write is acknowledged when it is on one disk. If that disk is lost before the write is copied, so is the
-//! write, and no guarantee covers it. The checkers must leave out such writes, but no others. So whenever a disk is
-//! lost, the world notes which writes the other disks hold.
+//! A causal write can be read while it is on one disk, and is acknowledged from there if no second one confirms it. If
+//! all its disks are lost before it spreads, no guarantee covers it. The checkers must leave out such writes, but no
+//! others. So whenever a disk is lost, the world notes which writes the other disks hold.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;

@@ -71,7 +71,8 @@ pub fn operation(names: &Names, record: &OperationRecord) -> String {
                 let value = reply.value().map_or_else(|| "absent".into(), |value| one_line(value));
                 format!("{value} (from {replica})")
             } else {
-                format!("written on {replica} in shard {}", reply.shard)
+                let second = if reply.has_second_copy { " and a second disk" } else { "" };
+                format!("written on {replica}{second} in shard {}", reply.shard)
             }
         }
         Some((_, outcome)) => outcome_text(names, outcome),

@@ -262,6 +262,7 @@ fn classify_causal(message: &CausalMessage) -> Option<MessageClass> {
             request(read_or_write(*access == Access::Get))
         }
         CausalMessage::Updates(_) => request(DotKind::Write),
+        CausalMessage::Stored(_) => non_request(DotKind::Write),
         CausalMessage::Have(..) => non_request(DotKind::Heartbeat),
         CausalMessage::Behind => non_request(DotKind::Repair),
         CausalMessage::Copy { .. }

@@ -332,7 +332,8 @@ impl Labeller<'_> {
                     Access::Get => Some(read_word(key)),
                 }
             }
-            CausalMessage::Answer { correlation, .. } => {
+            CausalMessage::Answer { correlation, .. }
+            | CausalMessage::WrittenTwice { correlation, .. } => {
                 self.take_request(*correlation)?;
                 Some(Tone::Plain.word("answer"))
             }

@@ -69,11 +69,12 @@ const RARE_PERCENT: Scale = Scale { unit: "%", values: &[0, 1, 2, 5, 10, 20, 40,
 const SHARE_PERCENT: Scale = Scale { unit: "%", values: &[0, 10, 25, 50, 75, 90, 100] };
 const SWITCH: Scale = Scale { unit: "switch", values: &[0, 1] };
 
-static SLIDERS: [SliderDefinition; 45] = [
+static SLIDERS: [SliderDefinition; 46] = [
     setting("Copies", "replicas", "N"),
     setting("Copies", "read_quorum", "R"),
     setting("Copies", "write_quorum", "W"),
     setting("Copies", "sloppy_quorum", "Sloppy quorum"),
+    setting("Copies", "causal_second_disk", "Second disk"),
     setting("Copies", "request_timeout_ms", "Request timeout"),
     non_setting(
         "Shards",

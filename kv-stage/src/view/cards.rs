@@ -30,7 +30,12 @@ pub(crate) fn cards(run: &RunState<'_>) -> Vec<Card> {
             ]
         }
         Keyspace::Causal => {
-            vec![shards_card(run), replication_card(&last_seconds), gossip_card(run, &last_seconds)]
+            vec![
+                shards_card(run),
+                disks_card(&last_seconds),
+                replication_card(&last_seconds),
+                gossip_card(run, &last_seconds),
+            ]
         }
         Keyspace::Strong => {
             vec![
@@ -160,6 +165,10 @@ fn shards_card(run: &RunState<'_>) -> Card {
         format!("A server stores up to {}.", count(most, "key"))
     };
     card("Shards", &["shards"], effect).showing(View::Ring)
+}
+
+fn disks_card(last_seconds: &Sample) -> Card {
+    card("Disks", &["causal_second_disk"], latency_sentence(last_seconds))
 }
 
 fn replication_card(last_seconds: &Sample) -> Card {

@@ -26,6 +26,7 @@
     read_quorum: ['eventual'],
     write_quorum: ['eventual'],
     sloppy_quorum: ['eventual'],
+    causal_second_disk: ['causal'],
     shards: ['causal'],
   };
 

@@ -29,7 +29,7 @@ use crate::causal::broadcast::Deliverable;
 use crate::causal::delivery::WRITES_PER_STEP;
 use crate::causal::partition_transfer::{Page, PageId, PageRequest, is_before};
 use crate::causal::stored::{OnDamage, Walk, Wanted};
-use crate::causal::{Env, send, stored};
+use crate::causal::{Env, author_of, second_disk, send, stored};
 use crate::format::causal::State;
 use crate::model::causality::{Actor, Seen, Vector, partition_of};
 use crate::model::error::RequestError;
@@ -47,7 +47,12 @@ impl Replica {
     /// Handles another replica's report of what it has on disk.
     pub(crate) fn on_have(&mut self, env: &mut Env<'_>, from: NodeId, seen: Seen) {
         // `seen` has a vector for each partition, and that of the first partition stands for the whole shard.
-        self.stability.note_durable(from, seen.at(self.claims.span().start));
+        let writes = seen.at(self.claims.span().start);
+        self.stability.note_durable(from, writes);
+        let lacks_writes = self.inquiries.note_report(&self.claims, from, writes);
+        if lacks_writes {
+            self.timers.tick_soon(env.now.mono);
+        }
         self.lag.note_report(env, &self.claims, from, &seen);
         self.broadcast.on_have(env, &self.claims, from, seen);
     }
@@ -85,10 +90,21 @@ impl Replica {
             self.delivery.next_step(env, &self.broadcast, self.claims.state())
         {
             match self.store_newer(env, &updates, state) {
-                Ok(()) => {}
+                Ok(()) => self.confirm_to_authors(env, &updates),
                 Err(RequestError::Full) => return self.store_deletes_early(env),
                 Err(_) => return,
             }
+        }
+    }
+
+    /// Sends one confirmation to each author of these writes, which have just been applied.
+    fn confirm_to_authors(&self, env: &mut Env<'_>, updates: &[Arc<Update>]) {
+        let actor_of = |update: &Arc<Update>| update.version.dot.actor;
+        let runs = updates.chunk_by(|one, next| actor_of(one) == actor_of(next));
+        let authors: BTreeSet<NodeId> =
+            runs.filter_map(|run| author_of(env, actor_of(&run[0]))).collect();
+        for author in authors {
+            second_disk::confirm(env, &self.claims, author);
         }
     }
 
@@ -264,6 +280,8 @@ impl Replica {
         }
 
         if is_last {
+            // The source may wait for a second disk for writes that no broadcast has brought here.
+            second_disk::confirm(env, &self.claims, from);
             self.copies.end(from);
             self.claims.note_progress();
             self.continue_copies(env);

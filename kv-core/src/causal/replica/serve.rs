@@ -113,6 +113,7 @@ impl Replica {
         let has_causes =
             self.claims.state().seen.at(partition).includes(&context.writes, partition);
         if !has_causes {
+            self.inquiries.note_awaited(&context.writes);
             return Ok(None);
         }
 
@@ -156,7 +157,8 @@ impl Replica {
         }
 
         let shard = env.layout.causal.shard_at(partition) as u32;
-        let reply = KeyReply { version, context, existed, shard, replica: self.claims.me() };
+        let replica = self.claims.me();
+        let reply = KeyReply { version, context, existed, shard, replica, has_second_copy: false };
         Ok(Some((Reply::Causal(CausalReply::Key(Box::new(reply))), depends_on)))
     }
 
@@ -249,6 +251,7 @@ impl Replica {
             if !state.seen.includes_writes(&context.writes, span)
                 && !is_injected(Bug::ScanIgnoresContext)
             {
+                self.inquiries.note_awaited(&context.writes);
                 return Ok(None);
             }
             // Any absent key may have had a tombstone.
@@ -275,6 +278,7 @@ impl Replica {
                 if !self.claims.state().seen.includes_writes(&context.writes, span)
                     && !is_injected(Bug::ScanIgnoresContext)
                 {
+                    self.inquiries.note_awaited(&context.writes);
                     return Ok(None);
                 }
                 CausalReply::PageAfter(page, context)

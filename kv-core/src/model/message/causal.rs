@@ -1,11 +1,11 @@
 //! The messages of the `causal` keyspace. Any of them may be lost, repeated or overtaken.
 //!
 //! ```text
-//! any member ── Forward ─▶ replica ── Answer ─▶ any member     request of a client
-//! replica ───── Updates ─▶ replicas of its shard               broadcast
-//! replica ───── Have ────▶ replica ── Updates | Behind ─▶ back repair
-//! replica ───── Copy ────▶ any member ── Page ─▶ replica       new generation, or after Behind
-//! replica ───── Stable ──▶ next replica, in any shard          shorter contexts
+//! any member ── Forward ─▶ replica ── Answer | WrittenTwice ─▶ back   request of a client
+//! replica ───── Updates ─▶ replicas of its shard ── Stored ─▶ back    broadcast
+//! replica ───── Have ────▶ replica ── Updates | Behind ─▶ back        repair
+//! replica ───── Copy ────▶ any member ── Page ─▶ back                 new generation, or after Behind
+//! replica ───── Stable ──▶ next replica, in any shard                 shorter contexts
 //! ```
 //!
 //! A replica sends each of its writes to the other replicas of its shard. To repair losses, replicas also tell each
@@ -26,7 +26,7 @@ use super::CorrelationId;
 use crate::model::causality::{Seen, Span, Vector, Version};
 use crate::model::error::RequestError;
 use crate::model::id::Generation;
-use crate::model::request::causal::{CausalRequest, Cursor};
+use crate::model::request::causal::{CausalRequest, Cursor, KeyReply};
 use crate::model::request::{Reply, ReplyLimit};
 use crate::model::time::Micros;
 
@@ -108,6 +108,10 @@ pub enum CausalMessage {
         next: Cursor,
         seen: Box<Seen>,
     },
+    /// I have just stored writes of yours. This is what I have on disk now.
+    Stored(Box<Seen>),
+    /// Like [`Self::Answer`], for a write that a second replica has on disk too.
+    WrittenTwice { correlation: CorrelationId, reply: Box<KeyReply> },
 }
 
 /// A write with its key.
@@ -140,7 +144,8 @@ impl CausalMessage {
     pub fn name(&self) -> &'static str {
         match self {
             Self::Forward { .. } => "causal_forward",
-            Self::Answer { .. } => "causal_answer",
+            Self::Answer { .. } | Self::WrittenTwice { .. } => "causal_answer",
+            Self::Stored(_) => "causal_stored",
             Self::Updates(_) => "causal_updates",
             Self::Have(..) => "causal_have",
             Self::Behind => "causal_behind",

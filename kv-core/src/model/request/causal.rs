@@ -132,9 +132,20 @@ pub struct KeyReply {
     pub shard: u32,
     /// The replica that answered.
     pub replica: NodeId,
+    /// Whether another replica has confirmed that it has the new write on its disk. Always false for a read.
+    ///
+    /// The encoding leaves this out. Between nodes, the kind of the message says it.
+    #[serde(skip)]
+    pub has_second_copy: bool,
 }
 
 impl KeyReply {
+    /// On how many disks the write is known to be: 1 or 2.
+    #[must_use]
+    pub fn copies(&self) -> u8 {
+        1 + u8::from(self.has_second_copy)
+    }
+
     /// The value that was read or written.
     #[must_use]
     pub fn value(&self) -> Option<&Bytes> {

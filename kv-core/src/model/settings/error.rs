@@ -32,8 +32,12 @@ pub enum SettingError {
          suspected; nothing was changed"
     )]
     GossipAllowed,
-    /// This variant is no longer sent. It remains so that its number in the encoding is not reused.
-    #[error("{} needs a later cluster version; nothing was changed", setting.spec().name)]
+    #[error(
+        "{} needs cluster version {}; nothing was changed. Upgrade all members, and run \
+         `kv upgrade finalize`",
+        setting.spec().name,
+        setting.since()
+    )]
     TooNew { setting: Setting },
 }
 

@@ -88,6 +88,7 @@ fn convert_causal(key: &Bytes, reply: CausalReply) -> Result<CallReply, Failure>
         CausalReply::Key(reply) => {
             result.records.push(causal_record(key, reply.value()));
             result.context = Some(causal_context_text(&reply.context));
+            result.copies = Some(reply.copies());
         }
         CausalReply::PageAfter(page, context) => {
             for (key, value) in &page.records {

@@ -255,6 +255,8 @@ fn write_remark(
     } else if let Some(receipt) = receipt(write) {
         let copies = cluster.world.replicas(write.operation.keyspace(), write.operation.key());
         format!("on {} of {} disks: {confirmed_by}", receipt.acknowledged.len(), copies.len())
+    } else if matches!(reply, Reply::Causal(CausalReply::Key(reply)) if reply.has_second_copy) {
+        format!("on the disks of {confirmed_by} and another replica")
     } else {
         format!("on the disk of {confirmed_by}")
     };
