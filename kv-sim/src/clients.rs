@@ -417,6 +417,9 @@ impl Clients {
                 if let Some(operation) = self.exchanges[number].operation {
                     self.operations.end(testbed.now(), operation, outcome.clone());
                 }
+                if self.exchanges[number].kind == scan_pages::KIND {
+                    self.operations.learn_from_page(scan_pages::SCANNING_CLIENT, &outcome);
+                }
                 Arc::make_mut(&mut self.exchanges[number]).end(testbed, outcome);
             }
             // `User` is a request whose rights are checked. It stays out of the history, and the checker of access

@@ -41,7 +41,7 @@ pub use self::{search::plan::Faults, search::trial, testbed::config::ActionRefus
 // These may change in any release, and are documented only with `--cfg internals`.
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use self::{
-    clients::scan_pages::{ScanPage, ScanRecord},
+    clients::scan_pages::{SCANNING_CLIENT, ScanPage, ScanRecord},
     clients::{history::History, operations::OperationRecord, requests::Outcome},
     record::{share_link, transcript},
     search::{drill, fault_table, nemesis, scenario, shrink},

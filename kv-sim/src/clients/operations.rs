@@ -191,6 +191,15 @@ impl Operations {
         }
         record.outcome = Some((now, outcome));
     }
+
+    /// Adds what a page of a scan of `causal` has shown to the context of a client.
+    pub(crate) fn learn_from_page(&mut self, client: u16, outcome: &Outcome) {
+        if let Ok(Reply::Causal(CausalReply::PageAfter(_, context))) = outcome {
+            let client = self.causal.entry(client).or_default();
+            client.context.merge(context);
+            client.last_sent = None;
+        }
+    }
 }
 
 fn keeps_eventual_context(client: u16) -> bool {

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::model::Keyspace;
-use kv_core::model::causality::PARTITIONS;
+use kv_core::model::causality::{CausalContext, PARTITIONS};
 use kv_core::model::id::ShardId;
 use kv_core::model::request::causal::{CausalReply, CausalRequest, CausalScan, Cursor};
 use kv_core::model::request::eventual::{EventualReply, EventualRequest, ScanRequest};
@@ -20,6 +20,9 @@ use crate::testbed::action::Scan;
 
 /// The kind under which the history lists the requests for a page.
 pub(crate) const KIND: &str = "page of a scan";
+
+/// The client whose context a scan of `causal` carries. The commands of the playground share it.
+pub const SCANNING_CLIENT: u16 = 2_999;
 
 const PAGE_KEYS_MAX: u32 = 1_000;
 
@@ -43,8 +46,8 @@ pub struct ScanRecord {
     pub values: Vec<Bytes>,
 }
 
-/// The request for the next page of a scan.
-pub(crate) fn request(scan: Scan) -> Request {
+/// The request for the next page of a scan. Only `causal` uses the `context`.
+pub(crate) fn request(scan: Scan, context: CausalContext) -> Request {
     let Scan { keyspace, prefix, part, key } = scan;
     // An empty key stands for the beginning of the part.
     let after = if key.is_empty() { None } else { Some(key.clone()) };
@@ -64,7 +67,7 @@ pub(crate) fn request(scan: Scan) -> Request {
             let start = Cursor { partition: part, key };
             let coverage = Coverage::Usual;
             let scan = CausalScan { prefix, start, limit: PAGE_KEYS_MAX, values: true, coverage };
-            Request::Causal { request: CausalRequest::Scan(scan), timeout: None }
+            Request::Causal { request: CausalRequest::ScanAfter(scan, context), timeout: None }
         }
         Keyspace::Strong => {
             let shard = ShardId(part.into());
@@ -92,7 +95,7 @@ pub(crate) fn page(scan: &Scan, reply: Reply, shards: u32) -> ScanPage {
                 page.next = Some(continue_at(ONLY_EVENTUAL_PART, key));
             }
         }
-        Reply::Causal(CausalReply::Page(found)) => {
+        Reply::Causal(CausalReply::PageAfter(found, _)) => {
             for (key, value) in found.records {
                 page.records.push(ScanRecord { key, values: [value].into() });
             }

@@ -202,7 +202,8 @@ impl World {
 
     /// Asks a node for the next page of a scan.
     fn ask_for_page(&mut self, node: u16, scan: Scan) {
-        let request = scan_pages::request(scan);
+        let context = self.causal_context(scan_pages::SCANNING_CLIENT).cloned().unwrap_or_default();
+        let request = scan_pages::request(scan, context);
         let exchange = Exchange::new(scan_pages::KIND, node, request, self.now());
         let waiting_client = None;
         let submission = self.listeners.clients.exchange(waiting_client, exchange);

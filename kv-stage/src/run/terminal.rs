@@ -24,7 +24,9 @@ use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::model::version::Context;
 use kv_sim::config::refuse;
-use kv_sim::{Action, ActionRefused, Choices, OperationRecord, Scan, ScanRecord, Verb, World};
+use kv_sim::{
+    Action, ActionRefused, Choices, OperationRecord, SCANNING_CLIENT, Scan, ScanRecord, Verb, World,
+};
 
 use self::backup::{Backup, BackupStep, Pages};
 use self::parse::{BACKUP_HELP, KeyTask, ScanTask, Task, parse};
@@ -275,10 +277,12 @@ impl Terminal {
     ) -> Result<Awaited, ActionRefused> {
         let KeyTask { operation, quorum, file } = task;
         let mut choices = Choices { quorum, context: None };
-        let mut client = None;
+        // Like the real commands, these carry a context of `causal` by themselves.
+        let is_causal = operation.keyspace() == Keyspace::Causal;
+        let mut client = is_causal.then_some(SCANNING_CLIENT);
         if let Some(name) = &file {
             let file = self.open_file(name)?;
-            if operation.keyspace() == Keyspace::Causal {
+            if is_causal {
                 client = Some(file.client);
             } else if *operation.verb() != Verb::Get {
                 // A write replaces only what the file has seen. With a new file, that is nothing.

@@ -8,7 +8,7 @@
  * the replicas that took part. The console shows that in its picture of the cluster.
  */
 import { fromBase64 } from '../state/link-encoding';
-import { ensureOk, getFrom, send, viaNodeHeader, type Options } from './api';
+import { ensureOk, send, viaNodeHeader, type Options } from './api';
 import { hexOf } from './format';
 
 export type Keyspace = 'eventual' | 'causal' | 'strong';
@@ -68,6 +68,13 @@ export interface Listing {
   /** Whether to do without a quorum. */
   isStale?: boolean;
   node?: string;
+  /** In `causal`: what the reader has seen. Each page is at least that new, and adds to it. */
+  seen?: Seen | undefined;
+}
+
+/** Holds the latest context of a client; none at first. */
+export interface Seen {
+  context?: string;
 }
 
 /** The parts of the header `KV-Receipt` that the console shows. */
@@ -95,7 +102,7 @@ export type Method = keyof typeof SUCCESS_WORDS;
 
 /** The next keys with a prefix, and where to go on. */
 export async function list(keyspace: Keyspace, listing: Listing): Promise<{ keys: Listed[]; cursor: string | null }> {
-  const { prefix, limit, hasValues = true, isStale = false, node = '' } = listing;
+  const { prefix, limit, hasValues = true, isStale = false, node = '', seen } = listing;
   let { cursor } = listing;
 
   // A page can be empty although more keys follow, so this asks until it has a key or the listing ends.
@@ -106,7 +113,13 @@ export async function list(keyspace: Keyspace, listing: Listing): Promise<{ keys
     if (isStale) query.push('read=stale');
     if (cursor !== null) query.push(`cursor=${encodeURIComponent(cursor)}`);
 
-    const page: Page = await getFrom(node, `v1/${keyspace}/keys?${query.join('&')}`);
+    const headers = viaNodeHeader(node);
+    if (seen?.context) headers['kv-context'] = seen.context;
+    const response = await ensureOk(await send(`v1/${keyspace}/keys?${query.join('&')}`, { headers }));
+    const context = response.headers.get('kv-context');
+    if (seen && context) seen.context = context;
+
+    const page: Page = await response.json();
     // A record has either one value or several siblings. The defaults turn the first case into the second.
     for (const { key, value_base64 = '', siblings = [{ value_base64 }] } of page.records) {
       keys.push({ key: percentDecoded(key), values: siblings.map((sibling) => fromBase64(sibling.value_base64)) });

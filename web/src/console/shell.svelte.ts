@@ -14,7 +14,16 @@ import { ensureOk, getFrom, send, viaNodeHeader } from './api';
 import type { Cluster } from './cluster.svelte';
 import { numberOf, parse, valueOf, type Invocation } from './command-line';
 import { duration, preview } from './format';
-import { list, versionFromRead, type Answer, type Keyspace, type Listed, type Listing, type Method } from './keys';
+import {
+  list,
+  versionFromRead,
+  type Answer,
+  type Keyspace,
+  type Listed,
+  type Listing,
+  type Method,
+  type Seen,
+} from './keys';
 import type { Report } from './recording';
 import type { Settings, Values } from './settings.svelte';
 
@@ -43,7 +52,7 @@ export class Shell {
    * `kv --context FILE` keeps in a file which writes a client has seen. A browser has no files, so this map holds their
    * contents, by keyspace and file name.
    */
-  readonly #contexts = new Map<string, string>();
+  readonly #contexts = new Map<string, Seen>();
 
   constructor(
     private readonly cluster: Cluster,
@@ -95,9 +104,9 @@ export class Shell {
 
   /** `kv put`, `kv get` or `kv delete`. */
   async #accessKey(method: Method, invocation: Invocation, node: string): Promise<void> {
-    const { keyspace, operands, options } = invocation;
+    const { keyspace, operands } = invocation;
     const [key, value] = operands.map((operand) => new TextEncoder().encode(operand));
-    const contextFile = options.has('context') ? `${keyspace} ${options.get('context')}` : undefined;
+    const seen = this.#seenBy(invocation);
 
     const { response, answer } = await this.cluster.ask({
       method,
@@ -106,11 +115,11 @@ export class Shell {
       value,
       node,
       quorum: numberOf(invocation, 'quorum'),
-      headers: { ...conditionOf(invocation), ...this.#contextHeader(method, keyspace, contextFile) },
+      headers: { ...conditionOf(invocation), ...this.#contextHeader(method, keyspace, seen) },
     });
 
     const context = response.headers.get('kv-context');
-    if (contextFile && context) this.#contexts.set(contextFile, context);
+    if (seen && context) seen.context = context;
 
     if (method === 'GET') {
       const { values } = await versionFromRead(keyspace, response);
@@ -121,14 +130,24 @@ export class Shell {
     this.#print('remark', remarkOf(answer, response));
   }
 
+  /** The context that a command carries: that of its `--context` file or, in `causal`, one that all commands share. */
+  #seenBy({ keyspace, options }: Invocation): Seen | undefined {
+    if (!options.has('context') && keyspace !== 'causal') return undefined;
+
+    const name = `${keyspace} ${options.get('context') ?? ''}`;
+    const seen = this.#contexts.get(name) ?? {};
+    this.#contexts.set(name, seen);
+    return seen;
+  }
+
   /** The header that sends the contents of a `--context` file, if the request needs one. */
-  #contextHeader(method: Method, keyspace: Keyspace, contextFile: string | undefined): Record<string, string> {
+  #contextHeader(method: Method, keyspace: Keyspace, seen: Seen | undefined): Record<string, string> {
     // A read of `eventual` only fills the file. In `causal`, reads send a context, too.
-    if (!contextFile || (keyspace === 'eventual' && method === 'GET')) return {};
+    if (!seen || (keyspace === 'eventual' && method === 'GET')) return {};
 
     // The file is empty until an answer has filled it. A write to `eventual` without any context would replace all
     // values, but a client that has seen nothing must replace nothing. So it sends an empty context.
-    const context = this.#contexts.get(contextFile) ?? (keyspace === 'eventual' ? controls.empty_context : undefined);
+    const context = seen.context ?? (keyspace === 'eventual' ? controls.empty_context : undefined);
     return context === undefined ? {} : { 'kv-context': context };
   }
 
@@ -151,7 +170,8 @@ export class Shell {
     const limit = numberOf(invocation, 'limit') ?? Infinity;
     // One more key than is needed tells whether there are more.
     const wanted = Math.min(limit, (isCount ? COUNT_MAX : ROWS_MAX) + 1);
-    const found = await listUpTo(wanted, keyspace, { prefix: operands[0] ?? '', hasValues, node });
+    const seen = this.#seenBy(invocation);
+    const found = await listUpTo(wanted, keyspace, { prefix: operands[0] ?? '', hasValues, node, seen });
 
     if (isCount && found.length > COUNT_MAX) {
       throw new Error(`there are over ${count(COUNT_MAX, 'key')}. To count them all, use a terminal`);
@@ -259,8 +279,12 @@ function remarkOf({ node, written, read, took_us }: Answer, { headers }: Respons
   const revision = headers.get('etag')?.match(/\d+/)?.[0];
   const siblings = written.length > 0 && headers.get('kv-siblings');
 
+  // A receipt of `causal` names only the replica that took the write.
+  const hasSecondCopy = JSON.parse(headers.get('kv-receipt') ?? '{}').copies === 2;
+
   let result = `from ${read.join(', ') || node}`;
   if (revision) result = `revision ${revision}`;
+  else if (hasSecondCopy) result = `on the disks of ${written[0]} and another replica`;
   else if (written.length > 0) result = `on the ${written.length === 1 ? 'disk' : 'disks'} of ${written.join(', ')}`;
 
   const warning = siblings ? `. The key has ${siblings} siblings; a put without --context replaces them all` : '';

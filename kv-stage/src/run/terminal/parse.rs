@@ -57,11 +57,12 @@ pub(crate) const COMMANDS: [Spelling; 7] = [
 /// The commands that only the playground has, because the backup of real nodes belongs in a real folder.
 const BACKUP_COMMANDS: [Spelling; 2] = [
     Spelling { name: "backup", aliases: &[], options: &["addr"] },
-    Spelling { name: "restore", aliases: &[], options: &["addr"] },
+    // Simulated keys are not worth a question, so `--yes` is only accepted.
+    Spelling { name: "restore", aliases: &[], options: &["addr", "yes"] },
 ];
 
 /// The options that take no value.
-pub(crate) const FLAGS: [&str; 3] = ["if-absent", "count", "keys-only"];
+pub(crate) const FLAGS: [&str; 4] = ["if-absent", "count", "keys-only", "yes"];
 
 /// A command that was understood.
 pub(crate) struct Invocation {
