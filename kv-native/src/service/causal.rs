@@ -29,6 +29,34 @@ pub(crate) struct Causal<'a> {
     pub(super) service: &'a Service,
 }
 
+/// What has become of a delete that needs its key to have a value.
+pub(crate) enum Deletion {
+    Done(KeyReply),
+    /// This read has found no value.
+    Absent(KeyReply),
+}
+
+/// What the successful writes of an import amount to.
+pub(crate) struct CausalImport {
+    /// What the client had seen, together with these writes.
+    pub(crate) context: CausalContext,
+    /// The fewest disks that any of the writes is on, and the fewest that any should be on. `None` without a write.
+    pub(crate) copies: Option<u8>,
+    pub(crate) copies_wanted: Option<u8>,
+}
+
+impl CausalImport {
+    pub(crate) fn after(context: CausalContext) -> Self {
+        Self { context, copies: None, copies_wanted: None }
+    }
+
+    pub(crate) fn add(&mut self, write: &KeyReply, copies_wanted: u8) {
+        self.context.merge(&write.context);
+        self.copies = self.copies.into_iter().chain([write.copies()]).min();
+        self.copies_wanted = self.copies_wanted.into_iter().chain([copies_wanted]).min();
+    }
+}
+
 impl Causal<'_> {
     /// Reads, writes or deletes a key on a replica that has everything in the context.
     pub(crate) async fn access(
@@ -72,13 +100,13 @@ impl Causal<'_> {
         key_reply(result?)
     }
 
-    /// Deletes a key, or returns `None` and writes nothing if it is absent. Waits like [`Self::access_waiting`].
+    /// Deletes a key if it has a value, and otherwise writes nothing. Waits like [`Self::access_waiting`].
     pub(crate) async fn delete_existing(
         self,
         key: Bytes,
         context: CausalContext,
         wait: Micros,
-    ) -> Result<Option<KeyReply>, Error> {
+    ) -> Result<Deletion, Error> {
         // Whoever may delete a key may learn whether it exists. So the right to delete is checked here, and the key is
         // then read with the rights of the node.
         let request = CausalRequest::Key {
@@ -95,11 +123,20 @@ impl Causal<'_> {
             .access_waiting(key.clone(), Access::Get, context, wait)
             .await?;
         if found.value().is_none() {
-            return Ok(None);
+            return Ok(Deletion::Absent(found));
         }
 
         // With the context of the read, the delete comes after the value that was found.
-        self.access_waiting(key, Access::Delete, found.context, wait).await.map(Some)
+        self.access_waiting(key, Access::Delete, found.context, wait).await.map(Deletion::Done)
+    }
+
+    /// On how many disks a write in this shard is when it is acknowledged, while all replicas work.
+    pub(crate) fn copies_wanted(self, shard: u32) -> u8 {
+        let status = self.service.status();
+        let Some(layout) = &status.layout else { return 1 };
+        let replicas =
+            layout.causal.shards.get(shard as usize).map_or(1, |replicas| replicas.len());
+        if replicas > 1 && status.settings.wants_second_disk(layout.version) { 2 } else { 1 }
     }
 
     /// Reads one page on a replica that has everything in the context, and returns the context that follows.

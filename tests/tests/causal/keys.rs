@@ -1,10 +1,11 @@
 //! Keys and contexts, through the causal API, the native API and the command line.
 
+use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use kv_tests::{Answer, Cluster, Execute, NodeProcess, eventually};
+use kv_tests::{Answer, Cluster, Execute, NodeProcess, Socket, eventually, wait_for};
 use ring::hmac;
 use serde_json::{Value, json};
 
@@ -31,26 +32,136 @@ fn about(write: &Value, mut fields: Value) -> Value {
     fields
 }
 
+/// The answer for a key that was never written.
+fn absent(method: &str) -> (u16, Value) {
+    let (status, mut body) = error(404, "Key does not exist", method);
+    body["doesExist"] = false.into();
+    (status, body)
+}
+
+/// Starts nodes, and waits until each of them has `cart` and `gone` on its disk.
+fn start_with_keys(nodes: usize) -> Cluster {
+    let cluster = start(nodes, &[]);
+    // The answer leaves when all nodes have their shard on disk.
+    let reshard = json!({ "shard-count": 1 });
+    assert_eq!(ask(&cluster.nodes[0], "PUT", "/key-value-store-shard/reshard", reshard).0, 200);
+    for key in ["cart", "gone"] {
+        let written = cluster.nodes[0].put(&format!("/v1/causal/keys/{key}"), b"1").expect(200);
+        for node in &cluster.nodes {
+            eventually("the key arrives", || read(node, key, written.header("kv-context")).is(200));
+        }
+    }
+    cluster
+}
+
+#[test]
+#[ignore = "slow"]
+fn every_answer_passes_on_what_its_client_has_seen() {
+    const GONE: &str = "/key-value-store/gone";
+    let mut cluster = start_with_keys(2);
+    let [first, second] = &mut cluster.nodes[..] else { unreachable!() };
+    second.kill();
+
+    let (_, question) = ask(first, "PUT", "/key-value-store/question", json!({ "value": 7 }));
+    let (_, old_key) = ask(first, "GET", KEY, after(&question));
+    assert_eq!(old_key["version"], ask(first, "GET", KEY, "").1["version"]);
+    assert_eq!(ask(first, "DELETE", GONE, "").0, 200);
+    let mut contexts = Vec::new();
+    for answer in [old_key, ask(first, "GET", GONE, "").1, ask(first, "DELETE", GONE, "").1] {
+        contexts.push(answer["causal-metadata"].as_str().expect("there is metadata").to_owned());
+    }
+
+    let seen = [("kv-context", question["causal-metadata"].as_str().unwrap())];
+    let nothing_to_import = br#"{"operations":[]}"#.as_slice();
+    for (method, path, body) in [
+        ("GET", "/v1/causal/keys/cart", b"".as_slice()),
+        ("GET", "/v1/causal/keys/absent", b""),
+        ("GET", "/v1/causal/keys?prefix=absent", b""),
+        ("DELETE", "/v1/causal/keys/absent", b""),
+        ("POST", "/v1/causal/import", nothing_to_import),
+    ] {
+        contexts.push(first.call(method, path, &seen, body).header("kv-context").to_owned());
+    }
+    let headers = Value::from_iter(seen);
+    let request =
+        json!({ "id": 1, "method": "GET", "path": "/v1/causal/keys/absent", "headers": headers });
+    let over_socket = Socket::open(first, &[]).ask(request);
+    contexts.push(over_socket["headers"]["kv-context"].as_str().unwrap().to_owned());
+    // A list stands for all its contexts.
+    let harmless = read(first, "cart", "").header("kv-context").to_owned();
+    contexts.push(format!("{harmless}, {}", contexts[0]));
+
+    // The second node has neither the question nor the delete, so it may answer none of these clients.
+    first.kill();
+    second.start().wait_healthy();
+    eventually("the old key is served", || read(second, "cart", &harmless).is(200));
+    for context in &contexts {
+        read(second, "question?timeout_ms=200", context).says(503, "dependencies_missing");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_write_waits_for_a_second_disk_while_there_is_one() {
+    let mut cluster = start_with_keys(2);
+    cluster.configure(&json!({ "gossip_allowed_ms": 600_000 }));
+    let [first, second] = &mut cluster.nodes[..] else { unreachable!() };
+    let copies = |node: &NodeProcess| {
+        let answer = node.put("/v1/causal/keys/cart", b"2").expect(200).json();
+        json!([answer["copies"], answer["copies_wanted"]])
+    };
+
+    // A frozen replica is neither unlinked nor suspected.
+    second.pause();
+    let start = Instant::now();
+    let alone = copies(first);
+    assert!(start.elapsed() >= Duration::from_secs(1), "the write has not waited");
+    assert_eq!(alone, json!([1, 2]));
+    let import = json!({ "operations": [{ "action": "delete", "key": "other" }] });
+    let imported = first.post_json("/v1/causal/import", &import).expect(200).json();
+    assert_eq!(imported, json!({ "copies": 1, "copies_wanted": 2, "failures": [] }));
+    second.resume();
+
+    // On a busy machine, a confirmation may take too long.
+    wait_for("a put has two copies", json!([2, 2]), || copies(first));
+    let delete = json!({ "id": 1, "method": "DELETE", "path": "/v1/causal/keys/gone" });
+    let mut socket = Socket::open(first, &[]);
+    wait_for("a delete has two copies", json!(2), || socket.ask(&delete)["json"]["copies"].take());
+    first.configure(&json!({ "causal_second_disk": false }));
+    assert_eq!(copies(first), json!([1, 1]));
+    first.configure(&json!({ "causal_second_disk": true }));
+
+    // The write survives its author, and a power failure of the other node.
+    let put = || first.put(KEY, br#"{"value":"last"}"#).header("kv-copies").to_owned();
+    wait_for("the last put has two copies", "2".to_owned(), put);
+    first.kill();
+    second.kill();
+    second.start().wait_healthy();
+    wait_for("the write is there", json!("last"), || ask(second, "GET", KEY, "").1["value"].take());
+    assert_eq!(copies(second), json!([1, 2]));
+}
+
 #[test]
 fn every_answer_has_the_expected_words_and_fields() {
     let cluster = start(1, &[]);
     let node = &cluster.nodes[0];
+    let (_, earlier) = ask(node, "PUT", "/key-value-store/other", json!({ "value": 1 }));
+    for method in ["GET", "DELETE"] {
+        assert_eq!(ask(node, method, KEY, after(&earlier)), absent(method));
+    }
+
     for value in [json!(null), json!(0), json!(""), json!({ "a": [false] })] {
-        for method in ["GET", "DELETE"] {
-            let mut absent = error(404, "Key does not exist", method);
-            absent.1["doesExist"] = false.into();
-            assert_eq!(ask(node, method, KEY, ""), absent);
-        }
         for (status, message) in [(201, "Added successfully"), (200, "Updated successfully")] {
             let put = ask(node, "PUT", KEY, json!({ "value": value, "causal-metadata": "" }));
             assert_eq!(
                 put,
                 (status, about(&put.1, json!({ "message": message, "replaced": status == 200 })))
             );
-            let (_, later) = ask(node, "PUT", "/key-value-store/other", json!({ "value": 1 }));
             let found =
                 json!({ "message": "Retrieved successfully", "doesExist": true, "value": value });
-            assert_eq!(ask(node, "GET", KEY, after(&later)), (200, about(&put.1, found)));
+            for brought in [json!({}), after(&earlier), after(&put.1)] {
+                assert_eq!(ask(node, "GET", KEY, brought), (200, about(&put.1, found.clone())));
+            }
         }
         let delete = ask(node, "DELETE", KEY, "{}");
         assert_eq!(
@@ -60,6 +171,12 @@ fn every_answer_has_the_expected_words_and_fields() {
                 about(&delete.1, json!({ "message": "Deleted successfully", "doesExist": true }))
             )
         );
+        for method in ["GET", "DELETE"] {
+            let (status, mut body) = ask(node, method, KEY, "");
+            let metadata = body.as_object_mut().unwrap().remove("causal-metadata");
+            assert!(metadata.is_some_and(|metadata| metadata.is_string()));
+            assert_eq!((status, body), absent(method));
+        }
     }
     let put = |length| {
         ask(node, "PUT", &format!("/key-value-store/{}", "%C3%A9".repeat(length)), r#"{"value":1}"#)

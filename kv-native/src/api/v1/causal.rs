@@ -43,7 +43,7 @@ pub(super) async fn get(call: HttpCall, body: Body) -> Result<Response, Failure>
     request_body(content = Binary, content_type = "application/octet-stream"),
     responses(
         WriteErrors,
-        (status = 200, body = CausalWritten, description = "One replica has it on disk",
+        (status = 200, body = CausalWritten, description = "It is on two disks, or on one if `copies` says so",
             headers(("KV-Context"), ("KV-Receipt"))),
         (status = 413, description = "The value is larger than `value_bytes_max`"),
         (status = 503, description = "No replica responded, or it lacks writes in the context; nothing was changed"),
@@ -59,7 +59,7 @@ pub(super) async fn put(call: HttpCall, body: Body) -> Result<Response, Failure>
     params(params::Key, params::CausalContext, params::Timeout, params::Receipt),
     responses(
         WriteErrors,
-        (status = 200, body = CausalWritten, description = "One replica has it on disk",
+        (status = 200, body = CausalWritten, description = "It is on two disks, or on one if `copies` says so",
             headers(("KV-Context"), ("KV-Receipt"))),
         (status = 503, description = "No replica responded, or it lacks writes in the context; nothing was changed"),
     ),
@@ -87,7 +87,8 @@ async fn serve(call: HttpCall, body: Body) -> Result<Response, Failure> {
     // HTTP calls the methods that change nothing, such as GET and HEAD, "safe".
     let is_write = !call.method.is_safe();
     let mut response = if is_write {
-        Json(CausalWritten { dot: dot() }).into_response()
+        let copies_wanted = call.service.causal().copies_wanted(reply.shard);
+        Json(CausalWritten { copies: reply.copies(), copies_wanted, dot: dot() }).into_response()
     } else if let Some(value) = reply.value() {
         value.clone().into_response()
     } else {
@@ -96,7 +97,9 @@ async fn serve(call: HttpCall, body: Body) -> Result<Response, Failure> {
     add_context(&mut response, &call, &reply.context);
     if wants_receipt {
         let replica = call.service.status().name_of(reply.replica);
-        attach_receipt(&mut response, &CausalReceipt { replica, shard: reply.shard, dot: dot() });
+        let copies = is_write.then_some(reply.copies());
+        let receipt = CausalReceipt { copies, dot: dot(), replica, shard: reply.shard };
+        attach_receipt(&mut response, &receipt);
     }
     Ok(response)
 }
@@ -150,8 +153,10 @@ pub(super) async fn scan(call: HttpCall) -> Result<Response, Failure> {
 
 /// What the client has seen, according to its header.
 pub(super) fn context_of(call: &HttpCall) -> Result<CausalContext, Failure> {
-    let text = call.headers.get(CONTEXT).map(HeaderValue::as_bytes).unwrap_or_default();
-    Ok(call.service.causal().decode_context(text)?)
+    // In HTTP, a header that is repeated means the same as a list with commas.
+    let texts: Vec<&[u8]> =
+        call.headers.get_all(CONTEXT).iter().map(HeaderValue::as_bytes).collect();
+    Ok(call.service.causal().decode_context(&texts.join(&b','))?)
 }
 
 pub(super) fn add_context(response: &mut Response, call: &HttpCall, context: &CausalContext) {

@@ -47,6 +47,9 @@ impl Causal<'_> {
     }
 
     /// The context of a text. An empty text depends on nothing.
+    ///
+    /// A client with concurrent requests gets several contexts, and cannot merge them itself. So the text may be a list
+    /// with commas, which stands for all its contexts together.
     pub(crate) fn decode_context(self, text: &[u8]) -> Result<CausalContext, Error> {
         if text.is_empty() {
             return Ok(CausalContext::default());
@@ -54,7 +57,7 @@ impl Causal<'_> {
 
         let status = self.service.status();
         let layout = status.layout.as_ref().ok_or(Unavailable::NotMember)?;
-        self.with_keys(layout, |keys| verify_and_decode(text, layout.cluster, keys))
+        self.with_keys(layout, |keys| verify_and_merge(text, layout.cluster, keys))
             .map_err(Error::InvalidContext)
     }
 
@@ -77,17 +80,30 @@ fn encode_and_sign(context: &impl Serialize, cluster: ClusterId, keys: &[Key]) -
     URL_SAFE_NO_PAD.encode(bytes)
 }
 
+/// Merges the contexts in a list with commas. One invalid context refuses the whole list.
+fn verify_and_merge(
+    list: &[u8],
+    cluster: ClusterId,
+    keys: &[Key],
+) -> Result<CausalContext, InvalidContext> {
+    if list.len() > CONTEXT_BYTES_MAX {
+        return Err(InvalidContext::TooLarge);
+    }
+
+    let mut merged = CausalContext::default();
+    for text in list.split(|byte| *byte == b',') {
+        merged.merge(&verify_and_decode(text.trim_ascii(), cluster, keys)?);
+    }
+    Ok(merged)
+}
+
 /// Verifies that one of the keys has signed a text, and only then decodes it.
 fn verify_and_decode<T: DeserializeOwned>(
     text: &[u8],
     cluster: ClusterId,
     keys: &[Key],
 ) -> Result<T, InvalidContext> {
-    use InvalidContext::{OtherCluster, TooLarge, Unsigned};
-    if text.len() > CONTEXT_BYTES_MAX {
-        return Err(TooLarge);
-    }
-
+    use InvalidContext::{OtherCluster, Unsigned};
     let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| Unsigned)?;
     let (signed, signature) = bytes.split_last_chunk::<SHA256_OUTPUT_LEN>().ok_or(Unsigned)?;
     if !keys.iter().any(|key| hmac::verify(key, signed, signature).is_ok()) {
@@ -103,6 +119,8 @@ fn verify_and_decode<T: DeserializeOwned>(
 
 #[cfg(test)]
 mod tests {
+    use kv_core::model::causality::{Actor, CausalDot, Span};
+    use kv_core::model::id::Generation;
     use serde::{Deserialize, Deserializer};
 
     use super::*;
@@ -135,6 +153,27 @@ mod tests {
             assert!(error(URL_SAFE_NO_PAD.encode(altered)).is_some(), "{at}");
             assert!(error(URL_SAFE_NO_PAD.encode(&genuine[..at])).is_some(), "{at}");
         }
+    }
+
+    #[test]
+    fn a_list_stands_for_all_its_contexts_and_is_refused_as_a_whole() {
+        let own = keys(["own"]);
+        let after_write_of = |replica| {
+            let actor = Actor { generation: Generation::FIRST, span: Span::ALL, replica };
+            let mut context = CausalContext::default();
+            context.writes.add(CausalDot { actor, counter: 1 });
+            context
+        };
+        let [first, second] =
+            [0, 1].map(|replica| encode_and_sign(&after_write_of(replica), CLUSTER, &own));
+        let merge = |list: String| verify_and_merge(list.as_bytes(), CLUSTER, &own);
+
+        let mut both = after_write_of(0);
+        both.merge(&after_write_of(1));
+        assert_eq!(merge(format!("{first}, {second}")), Ok(both));
+        assert_eq!(merge(format!("{first},{}", &second[1..])), Err(InvalidContext::OtherCluster));
+        assert_eq!(merge(format!("{first},")), Err(InvalidContext::Unsigned));
+        assert_eq!(merge(vec![first; 1_000].join(",")), Err(InvalidContext::TooLarge));
     }
 
     #[test]

@@ -31,7 +31,7 @@ pub(super) struct NewValue<'a> {
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub(super) struct KeyResult<'a> {
-    /// Send it with requests that depend on this write.
+    /// Covers this write, and all that the request's metadata did. Send it with the next request.
     #[schema(required)]
     pub(super) causal_metadata: Option<String>,
     /// True after a read or delete.

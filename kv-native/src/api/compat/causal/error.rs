@@ -12,6 +12,9 @@ use crate::api::http::error::{Failure, respond};
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct StoreError {
+    /// Present if the key may be absent because of a delete. Send it with the next request.
+    #[serde(rename = "causal-metadata", skip_serializing_if = "Option::is_none")]
+    causal_metadata: Option<String>,
     /// `false` if the key has no value.
     #[serde(skip_serializing_if = "Option::is_none")]
     does_exist: Option<bool>,
@@ -21,6 +24,17 @@ pub(crate) struct StoreError {
     /// Which method failed. Without `error`, what went wrong.
     #[serde(skip_serializing_if = "Option::is_none")]
     message: Option<String>,
+}
+
+/// The answer for a key that has no value.
+pub(super) fn key_not_found(method: &Method, causal_metadata: Option<String>) -> Response {
+    let body = StoreError {
+        causal_metadata,
+        does_exist: Some(false),
+        error: Some("Key does not exist".into()),
+        message: Some(format!("Error in {method}")),
+    };
+    respond(StatusCode::NOT_FOUND, body)
 }
 
 /// Gives a failure the form and the words of this API.
@@ -41,10 +55,10 @@ pub(crate) fn response(failure: &Failure, method: &Method) -> Response {
         Code::AlreadyMember => StatusCode::NOT_FOUND,
         _ => failure.status(),
     };
-    let does_exist = if failure.code() == Code::KeyNotFound { Some(false) } else { None };
 
     let body = StoreError {
-        does_exist,
+        causal_metadata: None,
+        does_exist: None,
         error: error.map(String::from),
         message: message.map(String::from),
     };

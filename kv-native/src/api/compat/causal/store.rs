@@ -1,12 +1,14 @@
 //! The keys of the causal API: `/key-value-store/{key}`, with values and contexts in JSON.
 //!
-//! Existing clients compare the messages of this API word for word. They also expect a read to return exactly the
-//! `causal-metadata` of the write that it has found. So an answer has only the context of that write, without whatever
-//! else the reading client had seen.
+//! A client sends back the `causal-metadata` of its last answer, so that must cover all that the client has seen.
+//!
+//! Existing clients compare the messages of this API word for word, and the metadata of a read with that of the write
+//! which it has found. So a read that brings nothing newer gets exactly that, and an absent key has metadata only if
+//! there is a delete to depend on.
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use kv_core::model::causality::CausalContext;
@@ -15,16 +17,20 @@ use kv_core::model::request::causal::{Access, KeyReply};
 use kv_core::model::time::Micros;
 
 use super::bodies::{Dependencies, KeyResult, NewValue};
+use super::error;
 use crate::api::http::json::{Fields, StoredValue};
 use crate::api::http::openapi::{Endpoint, WriteErrors, endpoints};
 use crate::api::http::{App, Failure, body, query};
-use crate::service::causal::CONTEXT_BYTES_MAX;
+use crate::service::causal::{CONTEXT_BYTES_MAX, Deletion};
 
 /// The most characters in a key.
 const KEY_CHARACTERS_MAX: usize = 50;
 
 /// How long a request waits for the writes that it depends on, or for a change of the shards.
 pub(crate) const WAIT_MAX: Micros = Micros::from_millis(20_000);
+
+/// On how many disks a write is known to be. The bodies of this API are fixed, so a header says it.
+const COPIES: HeaderName = HeaderName::from_static("kv-copies");
 
 const NOT_A_STRING: &str = "the causal context is not a string; nothing was changed. Send it exactly as this cluster returned it, or start over without one";
 
@@ -38,7 +44,7 @@ pub(super) fn operations() -> Vec<Endpoint> {
     params(("key" = String, Path, description = "Up to 50 characters.")),
     request_body(content = Option<Dependencies>, example = json!({"causal-metadata": ""})),
     responses(
-        (status = 200, body = KeyResult<'_>, description = "The value, with the metadata of its write"),
+        (status = 200, body = KeyResult<'_>, description = "The value"),
         (status = 400, description = "The metadata is invalid"),
         (status = 404, description = "The key does not exist"),
         (status = 503, description = "The shard is down, or dependencies did not arrive within 20 seconds"),
@@ -46,12 +52,19 @@ pub(super) fn operations() -> Vec<Endpoint> {
 )]
 async fn get(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
     let context = context_of(&app, &read_body(&app, &headers, body).await?)?;
-    let found =
-        app.service.causal().access_waiting(key_of(&uri), Access::Get, context, WAIT_MAX).await?;
+    let causal = app.service.causal();
+    let found = causal.access_waiting(key_of(&uri), Access::Get, context.clone(), WAIT_MAX).await?;
+    let Some(value) = found.value() else {
+        return Ok(key_not_found(&app, &Method::GET, &context, &found));
+    };
 
-    let value = Some(StoredValue::new(found.value().ok_or_else(key_not_found)?));
-    let result = key_result(&app, &found, "Retrieved successfully");
-    Ok(Json(KeyResult { does_exist: Some(true), value, ..result }).into_response())
+    let mut result = key_result(&app, &found, "Retrieved successfully");
+    result.does_exist = Some(true);
+    result.value = Some(StoredValue::new(value));
+    if has_seen_more_than_write(&context, &found) {
+        result.causal_metadata = Some(causal.encode_context(&found.context));
+    }
+    Ok(Json(result).into_response())
 }
 
 /// Stores a JSON value under a key.
@@ -61,8 +74,9 @@ async fn get(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Respo
     request_body(content = NewValue<'_>, example = json!({"value": "eggs", "causal-metadata": ""})),
     responses(
         WriteErrors,
-        (status = 200, body = KeyResult<'_>, description = "The value has replaced another"),
-        (status = 201, body = KeyResult<'_>, description = "The key had no value"),
+        (status = 200, body = KeyResult<'_>, description = "The value has replaced another",
+            headers(("KV-Copies"))),
+        (status = 201, body = KeyResult<'_>, description = "The key had no value", headers(("KV-Copies"))),
         (status = 400, description = "The value is missing, the key is too long, or the metadata is invalid"),
         (status = 503, description = "The shard is down, or dependencies did not arrive within 20 seconds"),
     ),
@@ -88,7 +102,7 @@ async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Respo
     let status = if reply.existed { StatusCode::OK } else { StatusCode::CREATED };
     let message = if reply.existed { "Updated successfully" } else { "Added successfully" };
     let result = KeyResult { replaced: Some(reply.existed), ..key_result(&app, &reply, message) };
-    Ok((status, Json(result)).into_response())
+    Ok((status, copies_header(&reply), Json(result)).into_response())
 }
 
 /// Deletes a key that exists.
@@ -98,16 +112,22 @@ async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Respo
     request_body(content = Option<Dependencies>, example = json!({"causal-metadata": ""})),
     responses(
         WriteErrors,
-        (status = 200, body = KeyResult<'_>, description = "The key is deleted"),
+        (status = 200, body = KeyResult<'_>, description = "The key is deleted", headers(("KV-Copies"))),
         (status = 404, description = "The key does not exist"),
         (status = 503, description = "The shard is down, or dependencies did not arrive within 20 seconds"),
     ),
 )]
 async fn delete(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
     let context = context_of(&app, &read_body(&app, &headers, body).await?)?;
-    let reply = app.service.causal().delete_existing(key_of(&uri), context, WAIT_MAX).await?;
-    let result = key_result(&app, &reply.ok_or_else(key_not_found)?, "Deleted successfully");
-    Ok(Json(KeyResult { does_exist: Some(true), ..result }).into_response())
+    let causal = app.service.causal();
+    let reply = match causal.delete_existing(key_of(&uri), context.clone(), WAIT_MAX).await? {
+        Deletion::Done(reply) => reply,
+        Deletion::Absent(read) => return Ok(key_not_found(&app, &Method::DELETE, &context, &read)),
+    };
+
+    let result = key_result(&app, &reply, "Deleted successfully");
+    let result = KeyResult { does_exist: Some(true), ..result };
+    Ok((copies_header(&reply), Json(result)).into_response())
 }
 
 fn key_of(uri: &Uri) -> Bytes {
@@ -138,11 +158,35 @@ fn decode_metadata(app: &App, metadata: Option<String>) -> Result<CausalContext,
     Ok(app.service.causal().decode_context(metadata.unwrap_or_default().as_bytes())?)
 }
 
-fn key_not_found() -> Failure {
-    Failure::new(Code::KeyNotFound, "Key does not exist")
+/// The answer to a read that has found no value, after the client has `sent` its context.
+fn key_not_found(app: &App, method: &Method, sent: &CausalContext, read: &KeyReply) -> Response {
+    // Once the tombstone of a delete is gone, only its stamp is left to depend on.
+    let depends_on_delete = read.version.is_some() || sent.stamp < read.context.stamp;
+    let metadata = depends_on_delete.then(|| {
+        let context = match &read.version {
+            Some(delete) if !has_seen_more_than_write(sent, read) => &delete.context,
+            _ => &read.context,
+        };
+        app.service.causal().encode_context(context)
+    });
+    error::key_not_found(method, metadata)
 }
 
-/// The fields that every successful answer has.
+/// Whether a client that has `sent` this context has seen anything that the write which it has read does not depend on.
+///
+/// The context of the reply leaves out the writes that all replicas have, but may name a later generation of the shards
+/// for them. So each of the two contexts can show that there is nothing more.
+fn has_seen_more_than_write(sent: &CausalContext, read: &KeyReply) -> bool {
+    let Some(write) = &read.version else { return true };
+    !write.context.includes(sent) && !write.context.includes(&read.context)
+}
+
+fn copies_header(write: &KeyReply) -> [(HeaderName, HeaderValue); 1] {
+    [(COPIES, HeaderValue::from(u16::from(write.copies())))]
+}
+
+/// The fields that every successful answer has. The metadata is that of the write, which covers all that its client
+/// had seen.
 fn key_result(app: &App, reply: &KeyReply, message: &'static str) -> KeyResult<'static> {
     // The context of a write includes the write itself, so it also serves as its version.
     let context =
