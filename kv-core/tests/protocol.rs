@@ -9,6 +9,7 @@ mod batch;
 mod boundary;
 mod busy_watch;
 mod calls;
+mod causal;
 mod census;
 mod chaos;
 mod checks;

@@ -9,7 +9,6 @@ use std::sync::Mutex;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use kv_core::model::causality::CausalContext;
 use kv_core::model::error::RequestError;
 use kv_core::model::request::causal::Access;
 use kv_core::model::request::eventual::{
@@ -19,7 +18,7 @@ use kv_core::model::request::strong::{Action, Condition, WriteOperation};
 use kv_core::model::time::Micros;
 use kv_core::model::version::Context;
 
-use super::causal::Causal;
+use super::causal::{Causal, CausalImport};
 use super::eventual::Eventual;
 use super::strong::Strong;
 use super::{DEFAULT_TIMEOUT, Error, NO_SESSION};
@@ -131,23 +130,23 @@ impl ImportWrite {
 }
 
 impl Causal<'_> {
-    /// Carries out the writes, each causally after `context`. Afterwards, `context` also covers all that have
-    /// succeeded.
-    pub(crate) async fn import(
-        self,
-        writes: &[ImportWrite],
-        context: &mut CausalContext,
-    ) -> Failures {
-        // Every write depends only on the context as it is now. The writes run concurrently, so they merge the contexts
-        // of their replies into the caller's through a mutex.
-        let initial_context = &context.clone();
-        let merged_context = &Mutex::new(context);
+    /// Carries out the writes, each causally after the context in `done`, and adds those that succeed to `done`.
+    pub(crate) async fn import(self, writes: &[ImportWrite], done: &mut CausalImport) -> Failures {
+        // The writes run concurrently, so they add their replies through a mutex.
+        let initial_context = &done.context.clone();
+        let done = &Mutex::new(done);
 
         let write_at = |index: usize| async move {
             let ImportWrite { key, value, .. } = writes[index].clone();
             let access = value.map_or(Access::Delete, Access::Put);
-            let reply = self.access(key, access, initial_context.clone(), DEFAULT_TIMEOUT).await?;
-            lock(merged_context).merge(&reply.context);
+
+            // A write must win over the previous one of its key, even if another replica takes it.
+            let follows_another = index > 0 && writes[index - 1].key == key;
+            let context =
+                if follows_another { lock(done).context.clone() } else { initial_context.clone() };
+
+            let reply = self.access(key, access, context, DEFAULT_TIMEOUT).await?;
+            lock(done).add(&reply, self.copies_wanted(reply.shard));
             Ok(())
         };
         key_by_key(writes, (0..writes.len()).collect(), write_at).await

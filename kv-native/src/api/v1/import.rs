@@ -9,11 +9,13 @@ use kv_core::model::Keyspace;
 use kv_core::model::request::strong::OPERATIONS_MAX;
 use kv_core::model::time::Micros;
 
+use super::bodies::causal::CausalImported;
 use super::bodies::import::{Import, ImportOperation, Imported};
 use super::causal::{add_context, context_of};
 use super::{batch, invalid_body, params};
 use crate::api::http::error::ErrorBody;
 use crate::api::http::{Answer, Failure, HttpCall, WriteErrors, body};
+use crate::service::causal::CausalImport;
 use crate::service::import::{Failures, ImportWrite};
 
 /// Puts and deletes many keys, each on its own.
@@ -32,15 +34,18 @@ pub(super) async fn eventual(call: HttpCall, body: Body) -> Answer<Imported> {
     post, path = "/v1/causal/import", operation_id = "causal_import", tag = "causal",
     params(params::CausalContext),
     request_body(content = Import, example = json!({"operations": [{"action": "delete", "key": "a"}]})),
-    responses(WriteErrors, (status = 200, body = Imported, description = "The writes that have failed",
+    responses(WriteErrors, (status = 200, body = CausalImported, description = "The writes that have failed",
         headers(("KV-Context")))),
 )]
 pub(super) async fn causal(call: HttpCall, body: Body) -> Result<Response, Failure> {
-    let mut context = context_of(&call)?;
+    let mut done = CausalImport::after(context_of(&call)?);
     let writes = read_writes(&call, Keyspace::Causal, body).await?;
-    let failures = call.service.causal().import(&writes, &mut context).await;
-    let mut response = report_failures(failures).into_response();
-    add_context(&mut response, &call, &context);
+    let failures = call.service.causal().import(&writes, &mut done).await;
+
+    let Json(imported) = report_failures(failures);
+    let body = CausalImported { copies: done.copies, copies_wanted: done.copies_wanted, imported };
+    let mut response = Json(body).into_response();
+    add_context(&mut response, &call, &done.context);
     Ok(response)
 }
 
