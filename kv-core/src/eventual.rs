@@ -35,7 +35,8 @@
 //! - **An acknowledged write is on W disks,** or on those of all owners if there are fewer. Confirmations wait in the
 //!   outbox, and `kv-sim/src/check/durability.rs` compares them with the disk.
 //! - **A write replaces only values that its context covers, or that equal its own.** `Object::write` decides that,
-//!   and `kv-sim/src/check/consistency/versions.rs` checks the answers.
+//!   and `kv-sim/src/check/consistency/versions.rs` checks the answers. If the client has sent no context, the write
+//!   covers what a read quorum and the coordinator hold.
 //! - **Merging is commutative, associative and idempotent,** so owners that exchange their copies end up equal. A test
 //!   in `model/version/tests.rs` checks this on random copies.
 //!

@@ -322,3 +322,62 @@ fn a_watch_continues_on_another_node_until_all_owners_have_restarted() {
     assert_eq!(Events::open(&cluster.nodes[0], path, &after).status, 410);
     assert_eq!(Events::open(&cluster.nodes[0], path, &[("Last-Event-ID", "?")]).status, 400);
 }
+
+#[test]
+#[ignore = "slow"]
+fn plain_puts_to_one_key_are_never_refused_for_their_siblings() {
+    let cluster = Cluster::start(3);
+    cluster.configure(&json!({ "siblings_max": 2, "request_timeout_ms": 20_000 }));
+    let element = |data: &str| json!({ "encoding": "string", "data": data });
+
+    let overwrite = |client: usize| {
+        let node = &cluster.nodes[client % 3];
+        for round in 0..10 {
+            let value = format!("{client}.{round}");
+            let answer = match client % 4 {
+                0 => node.put("/v1/eventual/keys/hot", value.as_bytes()),
+                1 => node.put("/items/hot", json!({ "value": value }).to_string().as_bytes()),
+                2 => {
+                    let put = json!({ "action": "put", "key": "hot", "value": value });
+                    node.post_json("/v1/eventual/batch", &json!({ "operations": [put] }))
+                }
+                _ => {
+                    let pairs = json!([{ "key": element("hot"), "value": element(&value) }]);
+                    node.put("/set", pairs.to_string().as_bytes())
+                }
+            };
+            answer.expect(200);
+        }
+    };
+    std::thread::scope(|scope| {
+        for client in 0..48 {
+            scope.spawn(move || overwrite(client));
+        }
+    });
+
+    let read = cluster.nodes[0].get("/v1/eventual/keys/hot");
+    assert!(["", "2", "3"].contains(&read.header("kv-siblings")), "{}", read.text());
+}
+
+#[test]
+#[ignore = "slow"]
+fn each_way_in_refuses_a_lifetime_beyond_that_of_strong() {
+    let node = NodeProcess::single(&[]);
+    let longest = 100 * 365 * 24 * 3_600 * 1_000_u64;
+    let refusal = "the time to live must be from 1 ms to a hundred years";
+
+    for keyspace in ["strong", "eventual"] {
+        let path = |ttl_ms| format!("/v1/{keyspace}/keys/k?ttl_ms={ttl_ms}");
+        for ttl_ms in [longest + 1, u64::MAX] {
+            node.put(&path(ttl_ms), b"v").says(400, refusal);
+            let put =
+                json!({ "action": "put", "key": "k", "value_base64": "dg==", "ttl_ms": ttl_ms });
+            let body = json!({ "operations": [put] });
+            node.post_json(&format!("/v1/{keyspace}/batch"), &body).says(400, refusal);
+            let imported = node.post_json(&format!("/v1/{keyspace}/import"), &body);
+            kv_tests::assert_contains(&imported.text(), refusal);
+        }
+        node.get(&format!("/v1/{keyspace}/keys/k")).expect(404);
+        node.put(&path(longest), b"v").expect(200);
+    }
+}

@@ -14,6 +14,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::model::request::eventual::{ReadValue, Record};
+use crate::model::request::strong::TTL_MAX;
 use crate::model::time::{Micros, Wall};
 use crate::model::version::{Clock, Dot, Object, Sibling};
 
@@ -46,7 +47,8 @@ impl ReplicaCopy {
 pub(super) fn values_of(object: &Object, now: Wall) -> Vec<ReadValue> {
     let value = |(dot, sibling): (Dot, &Sibling)| {
         let value = sibling.value_at(now)?.clone();
-        let ttl = sibling.expires.map(|end| Micros(end.0.saturating_sub(now.0)));
+        // A stored value may live longer than a write can ask for. Whoever copies it must be able to write its lifetime.
+        let ttl = sibling.expires.map(|end| Micros(end.0.saturating_sub(now.0)).min(TTL_MAX));
         Some(ReadValue { dot, stamp: sibling.stamp, value, ttl })
     };
     let mut values: Vec<ReadValue> = object.siblings().filter_map(value).collect();

@@ -168,6 +168,11 @@ impl Context {
         Self { write: Some(dot), ..Self::of(key, self.clock) }
     }
 
+    /// Counts the writes of a clock as seen, too.
+    pub fn include(&mut self, clock: &Clock) {
+        self.clock.merge(clock);
+    }
+
     /// The latest write that was seen of each actor, and the client's own last write.
     pub fn latest(&self) -> impl Iterator<Item = Dot> + '_ {
         let latest =

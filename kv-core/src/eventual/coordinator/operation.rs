@@ -17,7 +17,7 @@
 //! The other files of the coordinator change the states. This one creates calls, and says what follows from each state.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::task::Poll;
 
@@ -37,9 +37,10 @@ use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::CorrelationId;
 use crate::model::request::eventual::{Basis, EventualRequest, KeyWrite, QuorumOptions, Receipt};
+use crate::model::request::strong::TTL_MAX;
 use crate::model::request::{ReplyLimit, check_sizes};
 use crate::model::time::Mono;
-use crate::model::version::Object;
+use crate::model::version::{Context, Object};
 use crate::primitives::hash;
 use crate::requests::{Answer, InFlight, OpenRequest, Origin, UnappliedWrite};
 use crate::storage::Waits;
@@ -82,6 +83,8 @@ pub(super) enum State {
     /// writes replace.
     Draft {
         writes: Vec<KeyWrite>,
+        /// What the reads of a batch have found so far, by the index of the write.
+        read_contexts: BTreeMap<usize, Context>,
         receipt: Receipt,
     },
 
@@ -200,6 +203,9 @@ impl QuorumCall {
         let values = writes.iter().filter_map(|write| write.value.as_ref());
         let value_bytes = values.map(|value| value.len() as u64).sum();
         check_sizes(key, value_bytes, env.settings)?;
+        if writes.iter().filter_map(|write| write.ttl).any(|ttl| ttl.0 == 0 || TTL_MAX < ttl) {
+            return Err(Invalid::Ttl.into());
+        }
 
         let options = match timeout {
             Timeout::AsRequested => *options,

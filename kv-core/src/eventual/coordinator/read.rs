@@ -17,6 +17,7 @@
 //! delivered it.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use core::mem;
 
 use bytes::Bytes;
@@ -302,7 +303,7 @@ impl ActiveCoordinator<'_, '_> {
         let seen = Context::of(&call.plan.key, call.readers.clock_for_client(&merged));
         let writes = mem::take(writes);
         let receipt = mem::take(&mut read.receipt);
-        *state = State::Draft { writes, receipt };
+        *state = State::Draft { writes, read_contexts: BTreeMap::new(), receipt };
         self.begin_write(correlation, Replaced::AsRead(seen));
     }
 

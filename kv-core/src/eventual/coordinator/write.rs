@@ -1,7 +1,8 @@
 //! How a coordinator writes: to its own log first, then to the other owners, until W nodes have the write on disk.
 //!
 //! A write is a *draft* until it is in the log. It must know which earlier writes it replaces. The client's *context*
-//! lists those. If the client has sent no context, the coordinator first reads the key from a quorum.
+//! lists those. If the client has sent no context, the coordinator first reads the key from a quorum. The write
+//! then replaces what that read has found, and all that the coordinator itself holds by then.
 //!
 //! A single write has done that read before it gets here, and enters at `begin_write`. A *batch* writes several keys of
 //! one partition together, and enters at `start_draft`. It starts a read for each key without a context, and waits as a
@@ -12,6 +13,7 @@
 //! confirmations of the other owners.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::mem;
 
@@ -32,8 +34,8 @@ use crate::requests::Origin;
 
 /// Which earlier values a draft replaces.
 pub(super) enum Replaced {
-    /// Each of its writes has a context that says so.
-    AsInContexts,
+    /// Each of its writes has a context that says so, or the draft has the result of a read for it.
+    AsInDraft,
     /// The draft is a single write without a context. It replaces what its read has found at a quorum.
     AsRead(Context),
 }
@@ -54,10 +56,11 @@ impl ActiveCoordinator<'_, '_> {
             .map(|(index, write)| (index, write.key.clone()))
             .collect();
 
-        let state = State::Draft { writes, receipt: self.new_receipt() };
+        let state =
+            State::Draft { writes, read_contexts: BTreeMap::new(), receipt: self.new_receipt() };
         self.open.insert(correlation, Box::new(Operation { call, state }));
         if keys_to_read.is_empty() {
-            return self.begin_write(correlation, Replaced::AsInContexts);
+            return self.begin_write(correlation, Replaced::AsInDraft);
         }
 
         // The result of each read comes back to `on_read_for_batch`.
@@ -74,14 +77,14 @@ impl ActiveCoordinator<'_, '_> {
         index: usize,
         result: Outcome,
     ) {
-        let Some((_, State::Draft { writes, .. })) = call_and_state(self.open, correlation) else {
-            return;
-        };
+        let Some((_, state)) = call_and_state(self.open, correlation) else { return };
+        let State::Draft { writes, read_contexts, .. } = state else { return };
 
         match result {
             Ok(EventualReply::Read { context, .. }) => {
-                writes[index].basis = Basis::Context(context);
-                if !writes.iter().any(reads_first) {
+                read_contexts.insert(index, context);
+                let reads = writes.iter().filter(|write| reads_first(write)).count();
+                if read_contexts.len() == reads {
                     self.write_batch_when_at_hand(correlation);
                 }
             }
@@ -99,14 +102,14 @@ impl ActiveCoordinator<'_, '_> {
         };
         let keys = writes.iter().map(|write| &write.key);
         if poll_keys(self.env, keys, &mut call.waits).is_ready() {
-            self.begin_write(correlation, Replaced::AsInContexts);
+            self.begin_write(correlation, Replaced::AsInDraft);
         }
     }
 
     /// Writes to the local copy, then asks the other owners to store the result.
     pub(super) fn begin_write(&mut self, correlation: CorrelationId, replaced: Replaced) {
         let Some((call, state)) = call_and_state(self.open, correlation) else { return };
-        let State::Draft { writes, receipt } = state else { return };
+        let State::Draft { writes, read_contexts, receipt } = state else { return };
         let Plan { partition, limits, .. } = call.plan;
 
         // Fail before anything is written if too few nodes can be reached.
@@ -115,10 +118,11 @@ impl ActiveCoordinator<'_, '_> {
             Err(error) => return self.finish(correlation, Err(error)),
         };
 
-        let seen = match replaced {
-            Replaced::AsInContexts => None,
+        let of_single_write = match replaced {
+            Replaced::AsInDraft => None,
             Replaced::AsRead(context) => Some(context),
         };
+        let seen = of_single_write.into_iter().chain(mem::take(read_contexts).into_values());
         let (written, at) = match self.replica.write(self.env, partition, writes, seen, limits) {
             Ok(written) => written,
             Err(Failure { error, unreadable }) => {

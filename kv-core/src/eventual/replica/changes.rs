@@ -74,6 +74,11 @@ impl Changes {
         let after = Summary::default();
         self.summaries.push(Change { partition, key: key.clone(), before, after });
     }
+
+    /// By how many bytes the objects shrink.
+    pub(crate) fn freed_bytes(&self) -> u64 {
+        self.summaries.iter().map(Change::freed_bytes).sum()
+    }
 }
 
 /// Why nothing was written.
@@ -163,13 +168,13 @@ enum Merge {
 impl Replica {
     /// Writes new values under one dot, in one log record. There are several `writes` only for a batch.
     ///
-    /// `read_context` is what a quorum was found to hold, for a single write whose client has sent no context.
+    /// `read_contexts` has what a quorum was found to hold, for each write whose client has sent no context, in order.
     pub(crate) fn write(
         &mut self,
         env: &mut Env<'_>,
         partition: PartitionId,
         writes: &[KeyWrite],
-        mut read_context: Option<Context>,
+        mut read_contexts: impl Iterator<Item = Context>,
         limits: ObjectLimits,
     ) -> Result<(Written, LogPosition), Failure<RequestError>> {
         if env.store.unsynced_bytes() > UNSYNCED_BYTES_MAX {
@@ -188,7 +193,11 @@ impl Replica {
             pruning_events: Vec::new(),
         };
         for write in writes {
-            let context = self.checked_context(partition, dot.actor, write, read_context.take())?;
+            let context = match &write.basis {
+                Basis::Context(context) => context.clone(),
+                Basis::ReadFirst => read_contexts.next().expect("the coordinator has read the key"),
+            };
+            self.check_context(partition, dot.actor, &write.key, &context)?;
             self.add_key(env, &mut draft, write, context)?;
         }
 
@@ -217,7 +226,7 @@ impl Replica {
         env: &mut Env<'_>,
         draft: &mut Draft,
         write: &KeyWrite,
-        context: Context,
+        mut context: Context,
     ) -> Result<(), Failure<RequestError>> {
         let Draft { partition, dot, limits, .. } = *draft;
         let key = write.key.clone();
@@ -232,11 +241,19 @@ impl Replica {
         let siblings_max = limits.siblings_max.max(object.siblings().count() as u64);
 
         // The stored copy may have been pruned. The other owners must learn all that it has replaced, so widen it.
-        let keeps_unseen_sibling = object.siblings().any(|(sibling, _)| !context.covers(sibling));
-        let may_lack_pairs = keeps_unseen_sibling || object.reaches(limits.clock_threshold);
+        let has_unseen_sibling = object.siblings().any(|(sibling, _)| !context.covers(sibling));
+        let may_lack_pairs = has_unseen_sibling || object.reaches(limits.clock_threshold);
         if may_lack_pairs && let Some(partition_clock) = self.stored_clock(partition) {
             object = object.widened(partition_clock);
         }
+
+        // A write without a context also replaces what has arrived here since its read, as a later read would have
+        // found that. So such writes leave at most one value for each coordinator, however many run at once.
+        let replaces_all = write.basis == Basis::ReadFirst;
+        if has_unseen_sibling && replaces_all {
+            context.include(object.clock());
+        }
+        let keeps_unseen_sibling = has_unseen_sibling && !replaces_all;
 
         add_value(env, &mut object, write, &context, dot)?;
         self.put_pruned(env, draft, &key, before, &object);
@@ -318,28 +335,22 @@ impl Replica {
         Cow::Owned(pruned)
     }
 
-    /// The context of a write: the client's, or else `read_context`. Refuses a context that was not made for the
-    /// write's key.
-    fn checked_context(
+    /// Refuses a context that was not made for the key of its write.
+    fn check_context(
         &self,
         partition: PartitionId,
         actor: Incarnation,
-        write: &KeyWrite,
-        read_context: Option<Context>,
-    ) -> Result<Context, RequestError> {
-        let context = match &write.basis {
-            Basis::Context(context) => context.clone(),
-            Basis::ReadFirst => read_context.unwrap_or_default(),
-        };
-
+        key: &[u8],
+        context: &Context,
+    ) -> Result<(), RequestError> {
         // A context that claims counters which were never used would make later writes look seen.
         // This node can check only the counters of its own actor.
         let last_used = self.counters.used(partition);
         let is_possible = |dot: Dot| dot.actor != actor || dot.counter <= last_used;
-        if !context.latest().all(is_possible) || !context.is_of(&write.key) {
+        if !context.latest().all(is_possible) || !context.is_of(key) {
             return Err(Invalid::ForeignContext.into());
         }
-        Ok(context)
+        Ok(())
     }
 
     /// Merges objects into the local copies, all or none. Returns the log position that the copies depend on.
