@@ -23,6 +23,7 @@ mod feeds;
 mod followers;
 mod founding;
 mod frames;
+mod handed_over;
 mod hedging;
 mod invalid_input;
 mod lifetimes;

@@ -36,7 +36,8 @@ const CACHE_BYTES: u64 = 4 << 20;
 /// How many blocks an estimate reads.
 const SAMPLED_BLOCKS: u64 = 64;
 
-/// A sweep stops after its estimate if that is more than this many percentage points too low.
+/// A sweep stops after its estimate if that is more than this many percentage points too low, or if it is less than half
+/// of what is needed.
 const ESTIMATE_MARGIN_PERCENT: u64 = 10;
 
 /// A sweep: the table, and everything that determines the result.
@@ -120,9 +121,10 @@ impl Sweep {
     ) -> Result<Option<Vec<bool>>, Unreadable> {
         let mut examiner = Examiner::new(self, table, disk);
         let is_worth_estimating = table.index()?.len() as u64 > 2 * SAMPLED_BLOCKS;
+        let margin = ESTIMATE_MARGIN_PERCENT.min(self.dead_percent / 2);
         if self.may_estimate
             && is_worth_estimating
-            && examiner.estimate_dead_percent(disk)? + ESTIMATE_MARGIN_PERCENT < self.dead_percent
+            && examiner.estimate_dead_percent(disk)? + margin < self.dead_percent
         {
             return Ok(None);
         }

@@ -433,7 +433,9 @@ impl Hints {
         // it has coordinated one of them itself, it must also number its further writes under a new name, or *actor*.
         let loss = if has_own_writes { Loss::AnyWrites } else { Loss::WritesOfOthers };
         let clock_change = ClockChange::discard(loss);
+        let freed_bytes = changes.freed_bytes();
         if replica.write_with_clock(env, changes, partition, clock_change).is_ok() {
+            env.store.note_handed_over(freed_bytes);
             env.out.event(EventKind::UnownedRemoved { partition, objects: removed });
         }
     }

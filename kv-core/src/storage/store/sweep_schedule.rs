@@ -6,6 +6,10 @@
 //! table without its dead data. The oldest table comes first, because a removal can only be dropped once the older
 //! values that it hides are gone.
 //!
+//! An ordinary pass spares the tables that are mostly alive, because further writes will kill more of them. That does not
+//! hold for data that the node has *handed over* to other nodes, often because it needs the space. Such data gets a pass
+//! that spares almost nothing.
+//!
 //! A sweep needs little free space, so this is also how a full disk recovers. If even that space is lacking, the store
 //! gives up its *reserve*, a file that holds some back for this case. The reserve also lends space to the log, so that
 //! a full disk still accepts deletes.
@@ -27,6 +31,12 @@ const DEAD_PERCENT: u64 = 40;
 /// Like [`DEAD_PERCENT`], on a full disk, where space matters more than writes.
 const DEAD_PERCENT_IF_FULL: u64 = 10;
 
+/// Like [`DEAD_PERCENT`], after a hand-over. That pass is due once this percentage of all tables was handed over.
+const DEAD_PERCENT_AFTER_HAND_OVER: u64 = 5;
+
+/// The pass after a hand-over begins with a flush, so it waits for the size of a memtable divided by this.
+const HAND_OVER_MEMTABLE_DIVISOR: u64 = 16;
+
 /// A thorough pass rewrites every table that has any dead data.
 const THOROUGH_DEAD_PERCENT: u64 = 0;
 
@@ -44,6 +54,8 @@ pub(super) struct Reclaim {
     /// Whether a pass is due whatever `dead_bytes` says. That is so if an unknown amount of data is dead, as after the
     /// removal of a range or a restart, and if the last pass had to skip tables that may fit now.
     has_dead_range: bool,
+    /// The bytes that were handed over since the last pass for such data. An ordinary pass does not reset them.
+    handed_over_bytes: u64,
     /// Whether the last pass has spared tables that a pass on a full disk would rewrite.
     has_spared_tables: bool,
     /// Whether snapshots were held when the last pass began. The data that they keep alive needs another pass.
@@ -123,15 +135,37 @@ impl Store {
         self.reclaim.has_dead_range = true;
     }
 
+    /// Reports that this many dead bytes belong to other nodes now.
+    pub fn note_handed_over(&mut self, bytes: u64) {
+        self.reclaim.handed_over_bytes = self.reclaim.handed_over_bytes.saturating_add(bytes);
+    }
+
+    /// Reports that a batch removes a range of keys that belong to other nodes now.
+    pub fn note_handed_over_range(&mut self) {
+        self.note_dead_range();
+        // The size is unknown, so it counts as large.
+        self.note_handed_over(u64::MAX);
+    }
+
+    fn table_bytes(&self) -> u64 {
+        self.tables.manifest.tables().map(|(_, table)| table.bytes).sum()
+    }
+
+    /// Whether enough data was handed over for a pass, and no snapshot would keep it alive.
+    fn is_pass_after_hand_over_due(&self) -> bool {
+        let bytes = self.reclaim.handed_over_bytes;
+        self.options.memtable_bytes / HAND_OVER_MEMTABLE_DIVISOR <= bytes
+            && self.table_bytes() / 100 * DEAD_PERCENT_AFTER_HAND_OVER <= bytes
+            && self.snapshots.is_empty()
+    }
+
     /// Whether this many dead bytes justify a flush and a pass over all tables.
     #[must_use]
     pub fn is_worth_reclaiming(&self, dead_bytes: u64) -> bool {
-        let table_bytes =
-            || self.tables.manifest.tables().map(|(_, table)| table.bytes).sum::<u64>();
         // A pass begins with a flush. To keep that from writing tiny tables, wait for a quarter of a memtable.
         let is_worth_a_flush = self.options.memtable_bytes / 4 <= dead_bytes;
         is_worth_a_flush
-            && (self.is_full() || table_bytes() / TABLE_BYTES_PER_DEAD_BYTE <= dead_bytes)
+            && (self.is_full() || self.table_bytes() / TABLE_BYTES_PER_DEAD_BYTE <= dead_bytes)
     }
 
     /// Starts to reclaim space if enough data is dead, or if any is and the disk is full. Call this every few
@@ -152,11 +186,17 @@ impl Store {
         // Counted dead bytes cannot wait, because a backup may take hours, and overwrites go on meanwhile.
         let can_free_range = has_dead_range && (self.snapshots.is_empty() || self.is_full());
         let can_free_spared = has_spared_snapshots && self.snapshots.is_empty() && !self.is_full();
-        let is_due =
-            can_free_range || can_free_spared || self.is_worth_reclaiming(dead_bytes) || is_urgent;
+        let follows_hand_over = !self.is_full() && self.is_pass_after_hand_over_due();
+        let is_due = can_free_range
+            || can_free_spared
+            || follows_hand_over
+            || self.is_worth_reclaiming(dead_bytes)
+            || is_urgent;
 
         if is_due && !self.reclaim.is_active() && reclaims_by_itself() {
-            let dead_percent = if !self.is_full() {
+            let dead_percent = if follows_hand_over {
+                DEAD_PERCENT_AFTER_HAND_OVER
+            } else if !self.is_full() {
                 DEAD_PERCENT
             } else if is_level_0_half_full {
                 // Level 0 has room for only a few more passes, so each frees all that it can.
@@ -217,6 +257,10 @@ impl Store {
         // for another pass.
         let dead_bytes = if self.active.is_empty() { 0 } else { self.reclaim.dead_bytes };
         let has_dead_range = self.reclaim.has_dead_range && !self.active.is_empty();
+        let frees_handed_over = dead_percent <= DEAD_PERCENT_AFTER_HAND_OVER
+            && self.active.is_empty()
+            && self.snapshots.is_empty();
+        let handed_over_bytes = if frees_handed_over { 0 } else { self.reclaim.handed_over_bytes };
         let pass = Pass {
             began_at_serial: self.serial,
             tables: None,
@@ -227,6 +271,7 @@ impl Store {
         self.reclaim = Reclaim {
             dead_bytes,
             has_dead_range,
+            handed_over_bytes,
             has_spared_tables: dead_percent > DEAD_PERCENT_IF_FULL,
             has_spared_snapshots: !self.snapshots.is_empty(),
             pass: Some(pass),
@@ -281,7 +326,8 @@ impl Store {
                 // A suspect is a range of keys that may have lost changes to a damaged table, and is not repaired yet.
                 keeps_removals: !manifest.suspects.is_empty(),
                 dead_percent: pass.dead_percent,
-                may_estimate: pass.dead_percent == DEAD_PERCENT,
+                may_estimate: [DEAD_PERCENT, DEAD_PERCENT_AFTER_HAND_OVER]
+                    .contains(&pass.dead_percent),
                 output,
                 form: self.options.form(level as u64),
             });
