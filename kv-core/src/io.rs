@@ -115,7 +115,8 @@ pub enum Input {
     Synced {
         /// If the sync succeeded, the log is durable up to this position.
         upto: LogPosition,
-        /// Whether the sync succeeded.
+        /// Whether the sync succeeded. [`DiskError::Full`] says that no write is lost, so that the node can request the
+        /// sync again. Any other error halts the node.
         result: Result<(), DiskError>,
     },
     /// A job started by [`Output::Job`] has ended.

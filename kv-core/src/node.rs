@@ -236,7 +236,7 @@ impl Node {
             Input::Crowded { peer, crowded } => {
                 self.with_detours(|detours, env| detours.on_load(env, peer, Load::Crowded, crowded))
             }
-            Input::Synced { upto, result } => self.on_synced(now, upto, result),
+            Input::Synced { upto, result } => self.on_synced(now, upto, result, disk),
             Input::JobDone { id, result } => self.on_job_done(now, id, result, disk),
             Input::Prefetched { id, bytes } => {
                 self.store.prefetched(id, bytes.as_ref());
@@ -326,7 +326,19 @@ impl Node {
         }
     }
 
-    fn on_synced(&mut self, now: Now, upto: LogPosition, result: Result<(), DiskError>) {
+    fn on_synced(
+        &mut self,
+        now: Now,
+        upto: LogPosition,
+        result: Result<(), DiskError>,
+        disk: &mut dyn Disk,
+    ) {
+        if result == Err(DiskError::Full) {
+            let has_made_room = self.store.make_room_for_sync(disk);
+            let pause = if has_made_room { Micros(0) } else { watchdog::FULL_SYNC_INTERVAL };
+            self.watchdog.repeat_sync_at(now.mono + pause);
+            return;
+        }
         if let Err(error) = result
             && !is_injected(Bug::SyncErrorIgnored)
         {
@@ -360,6 +372,7 @@ impl Node {
 
     fn on_timer(&mut self, now: Now, disk: &mut dyn Disk) {
         self.watchdog.on_timer(now.mono, &mut self.out);
+        self.watchdog.repeat_sync_if_due(now.mono, self.store.end(), &mut self.out);
         self.ask_for_release_if_due(now);
 
         self.with_folder_checks(now, |folder_checks, env| folder_checks.on_timer(env, disk));

@@ -14,6 +14,7 @@ mod census;
 mod chaos;
 mod checks;
 mod contexts;
+mod copy_on_write;
 mod cursors;
 mod damaged_shards;
 mod damaged_tables;

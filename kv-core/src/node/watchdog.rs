@@ -30,6 +30,9 @@ const RELEASE_REQUEST_INTERVAL: Micros = Micros::from_millis(20);
 /// How often a node whose disk hangs fails the replies that wait for a sync.
 const GIVE_UP_INTERVAL: Micros = Micros::from_millis(200);
 
+/// How often a sync is repeated that finds the disk full, even without the store's reserve.
+pub(super) const FULL_SYNC_INTERVAL: Micros = Micros::from_millis(100);
+
 /// For how long a node whose store is behind asks the others to hold back writes. After that, they go on without this
 /// node, whose copies are repaired later.
 const BEHIND_MAX: Micros = Micros::from_millis(5_000);
@@ -56,6 +59,8 @@ pub(super) struct Watchdog {
     probe_timer: Timer,
     /// When the pause between two syncs ends. Such a pause slows writers down.
     pause_timer: Timer,
+    /// When the outstanding sync is repeated, because it has found the disk full.
+    repeat_timer: Timer,
     /// Whether the disk is full.
     is_full: bool,
     /// Since when the store has been behind, if it is.
@@ -187,6 +192,17 @@ impl Watchdog {
         }
     }
 
+    /// Plans to repeat the outstanding sync. It stays outstanding, so if it keeps failing, the disk counts as stalled.
+    pub(super) fn repeat_sync_at(&mut self, at: Mono) {
+        self.repeat_timer.set(at);
+    }
+
+    pub(super) fn repeat_sync_if_due(&mut self, now: Mono, upto: LogPosition, out: &mut Outbox) {
+        if self.repeat_timer.take_due(now) {
+            out.sync(upto);
+        }
+    }
+
     /// Ends the outstanding sync, and returns how long it has taken.
     pub(super) fn on_synced(&mut self, now: Mono, out: &mut Outbox) -> Micros {
         self.probe_timer.set(now + PROBE_INTERVAL);
@@ -247,6 +263,7 @@ impl Watchdog {
             &self.probe_timer,
             &self.read_timer,
             &self.pause_timer,
+            &self.repeat_timer,
         ])
     }
 

@@ -20,7 +20,8 @@ use crate::model::id::FileId;
 /// The files of one node.
 pub trait Disk {
     /// Creates a file of `bytes` zeros and reserves the space for them on the device, so that
-    /// writing within them never fails for lack of it.
+    /// writing within them never fails for lack of it. A copy-on-write file system cannot promise that. There, a sync
+    /// of the log may report [`DiskError::Full`] if it has lost nothing, and the node then makes room and repeats it.
     ///
     /// # Errors
     ///

@@ -1,7 +1,8 @@
 //! The writing end of the log: appends batches of changes for the store, and tracks which of them are durable.
 //!
-//! The log is a chain of files called *segments*. A segment gets its full size when it is created, so only beginning a
-//! new one can fail for lack of space. The shell syncs the log later, and the store reports that with `Log::synced`.
+//! The log is a chain of files called *segments*. A segment gets its full size when it is created, so an append can fail
+//! for lack of space only if it begins a new one. The shell syncs the log later, and the store reports that with
+//! `Log::synced`.
 //!
 //! Two counters appear here. A *sequence number* (`seq`) counts batches, and a *serial number* counts single changes:
 //! batch 7 may hold changes 20 to 22. A read knows the serial number of its value, and asks which sync it must await.

@@ -94,6 +94,8 @@ pub struct Store {
     work: Work,
     /// Whether the reserve file exists in full size. While it does not, the store refuses ordinary writes.
     has_reserve: bool,
+    /// Whether the last sync of the log has found no room. The reserve then stays away until one succeeds.
+    sync_lacks_space: bool,
     /// How many bytes of the space that the reserve has freed are lent to new segments of the log.
     borrowed: u64,
     /// The bytes that memtables have taken in since the reserve last existed. A flush needs that much room again.
@@ -396,6 +398,7 @@ impl Store {
     /// Reports that the log is durable up to this position.
     pub fn synced(&mut self, upto: LogPosition) {
         self.log.synced(upto);
+        self.sync_lacks_space = false;
     }
 
     /// If the whole log is durable but no record says so yet, appends a record that does. It needs a sync like any
@@ -459,6 +462,7 @@ impl Store {
             prefetcher: Prefetcher::new(&options),
             counts: Counts::default(),
             has_reserve: true,
+            sync_lacks_space: false,
             borrowed: 0,
             added_while_full: 0,
             failure: None,

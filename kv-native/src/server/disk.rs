@@ -18,6 +18,7 @@ mod next_segment;
 mod outdated;
 mod probes;
 mod slow_reads;
+mod space;
 
 use std::io;
 use std::path::Path;
@@ -142,7 +143,11 @@ impl FileDisk {
 fn rewrite_and_sync(folder: &Folder, manifest: &OpenFile) -> Result<(), DiskError> {
     // The store decides what to do about a manifest that cannot be read.
     if let Ok(bytes) = manifest.read(0, manifest.len()) {
-        manifest.write(0, &bytes)?;
+        match manifest.write(0, &bytes) {
+            // Only a copy-on-write file system needs space for this, and it keeps no bytes that it has failed to write.
+            Ok(()) | Err(DiskError::Full) => {}
+            Err(error) => return Err(error),
+        }
     }
     folder.sync(manifest)?;
     Ok(())
@@ -276,7 +281,8 @@ impl LogSync {
     ///
     /// # Errors
     ///
-    /// If the disk fails. It is then unknown what is durable, so every later call fails as well.
+    /// If the disk fails. It is then unknown what is durable, so every later call fails as well. After
+    /// [`DiskError::Full`], nothing is lost, and a later call may succeed.
     pub fn sync(&mut self, upto: LogPosition) -> Result<LogPosition, DiskError> {
         let segments = self.folder.segments_up_to(upto.segment);
         let Ok(newest) = self.folder.file(upto.segment) else {

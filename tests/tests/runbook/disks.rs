@@ -79,6 +79,37 @@ fn a_full_disk_is_freed_and_a_backup_onto_one_leaves_nothing() {
     section.end(&mut [node], &["the disk is full", "No space left"]);
 }
 
+/// A hole in a file needs free space to be written, just as each block of a copy-on-write file system does.
+#[test]
+#[cfg(target_os = "linux")]
+#[ignore = "needs namespaces"]
+fn a_log_that_needs_space_for_an_overwrite_gets_the_reserve() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut node = NodeProcess::new(folder.path(), "n1", &[]);
+    fs::create_dir(&node.data).unwrap();
+    let mount =
+        format!("mount -t tmpfs -o size=150m none {} && exec \"$0\" \"$@\"", node.data.display());
+    node.start_through("unshare", &[&UNSHARE[..], &[&mount]].concat());
+    node.start().wait_ready();
+    node.store("/v1/eventual/keys/kept", b"v");
+
+    let data = format!("/proc/{}/root{}", node.id(), node.data.display());
+    let log = format!("{data}/0000000000000001.log");
+    let dig = ["--punch-hole", "--offset", "512KiB", "--length", "15MiB", &log];
+    assert!(std::process::Command::new("fallocate").args(dig).status().unwrap().success());
+    let filler = format!("{data}/filler");
+    fs::write(&filler, vec![1; 150 << 20]).unwrap_err();
+
+    let value = noise(1 << 20);
+    node.put("/v1/eventual/keys/accepted", &value).expect(200);
+    node.put("/v1/eventual/keys/refused", b"v").expect(507);
+    assert!(node.get("/v1/eventual/keys/accepted").expect(200).body == value);
+    node.delete("/v1/eventual/keys/kept").expect(200);
+
+    fs::remove_file(filler).unwrap();
+    eventually("a write succeeds", || node.put("/v1/eventual/keys/later", b"v").is(200));
+}
+
 #[test]
 #[ignore = "slow"]
 fn one_of_three_damaged_logs_is_saved() {

@@ -87,7 +87,8 @@ impl MemoryDisk {
     ///
     /// # Errors
     ///
-    /// If an injected fault makes the disk fail. Some segments may have become durable.
+    /// If an injected fault makes the disk fail. Some segments may have become durable. After [`DiskError::Full`] from a
+    /// disk that [copies on write](Self::copy_on_write), nothing is lost.
     pub fn sync_log(&mut self, upto: LogPosition) -> Result<(), DiskError> {
         self.begin_operation()?;
 
@@ -98,6 +99,7 @@ impl MemoryDisk {
             .map(|(id, _)| *id)
             .collect();
         for id in covered {
+            self.check_room_for_copy(|| self.files[&id].pending_bytes())?;
             let end = if id < upto.segment { WHOLE_FILE } else { upto.offset };
             self.sync_file(id, end)?;
         }
@@ -308,6 +310,12 @@ impl MemoryDisk {
         free.map_or(bytes, |free| free.min(bytes))
     }
 
+    /// Fails if the disk copies on write, and has no room for this many replaced bytes.
+    fn check_room_for_copy(&self, replaced: impl FnOnce() -> u64) -> Result<(), DiskError> {
+        let bytes = if self.faults.copies_on_write { replaced() } else { 0 };
+        if self.bytes_that_fit(bytes) < bytes { Err(DiskError::Full) } else { Ok(()) }
+    }
+
     fn write(&mut self, id: FileId, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
         let length = self.file(id)?.now().len();
         if bytes.is_empty() {
@@ -320,6 +328,10 @@ impl MemoryDisk {
         }
 
         let end = offset.checked_add(bytes.len() as u64).ok_or(DiskError::OutOfBounds)?;
+        if id.kind() != Some(FileKind::Log) {
+            self.check_room_for_copy(|| end.min(length).saturating_sub(offset))?;
+        }
+
         let growth = end.saturating_sub(length);
         let possible_growth = self.bytes_that_fit(growth);
         let fits = possible_growth == growth;
@@ -412,6 +424,8 @@ impl Disk for MemoryDisk {
 
     fn truncate(&mut self, file: FileId, length: u64) -> Result<(), DiskError> {
         self.begin_operation()?;
+        // The rest of the last sector is replaced by zeros.
+        self.check_room_for_copy(|| length % SECTOR)?;
         let entry = self.files.get_mut(&file).ok_or(DiskError::NotFound)?;
         let before = entry.now().len();
         if length > before {

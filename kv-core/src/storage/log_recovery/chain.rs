@@ -92,10 +92,20 @@ impl Chain {
             if end.segment < file.segment {
                 disk.remove(file.segment)?;
             } else if torn_end.is_some() && file.segment == end.segment && end.offset < file.bytes {
-                disk.truncate(file.segment, end.offset)?;
+                cut_off(end, disk)?;
             }
         }
         Ok(())
+    }
+}
+
+/// Shortens a segment. On a copy-on-write file system, that may take space, so a full disk gives up its reserve for it.
+fn cut_off(end: LogPosition, disk: &mut dyn Disk) -> Result<(), DiskError> {
+    match disk.truncate(end.segment, end.offset) {
+        Err(DiskError::Full) if disk.remove(FileId::RESERVE).is_ok() => {
+            disk.truncate(end.segment, end.offset)
+        }
+        result => result,
     }
 }
 

@@ -10,6 +10,9 @@
 //! For example, with a reserve of 64 MiB, any [`BorrowPurpose`] may borrow until 16 MiB are lent, and deletes may go on
 //! until 32 MiB are. A flush frees the segments that deletes have used. At most 16 MiB then still count as lent, so
 //! deletes can always continue after it.
+//!
+//! A copy-on-write file system needs free space even to overwrite a byte. There, a sync of the log or the repair at a
+//! start may find the disk full, although no file grows. They get the space of the reserve, too.
 
 use super::super::batch::Batch;
 use super::super::log_writer::StoreError;
@@ -97,6 +100,15 @@ impl Store {
         Ok(())
     }
 
+    /// Reports that a sync of the log has failed for lack of space, and must be repeated. Returns whether the store has
+    /// made room for it.
+    pub fn make_room_for_sync(&mut self, disk: &mut dyn Disk) -> bool {
+        let had_reserve = self.has_reserve;
+        self.sync_lacks_space = true;
+        self.use_reserve(disk);
+        had_reserve
+    }
+
     /// Whether a full disk could still flush its memtables if they took in this many bytes more. Each logged byte needs
     /// room a second time, in a table, before the log can be freed. A quarter of the reserve is meant for that.
     #[must_use]
@@ -116,7 +128,7 @@ impl Store {
 
         self.has_reserve = false;
         // Frozen memtables wait for a flush, which needs the room.
-        if !self.frozen.is_empty() || self.reclaim.needs_reserve() {
+        if !self.frozen.is_empty() || self.reclaim.needs_reserve() || self.sync_lacks_space {
             return Ok(());
         }
 

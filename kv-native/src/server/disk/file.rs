@@ -4,8 +4,8 @@
 //!
 //! - Consecutive writes go into a buffer, so the node does not wait for a system call. The thread that next syncs or
 //!   reads the file writes the buffer out. The store limits how much is not synced, and so bounds the buffer. Only
-//!   bytes within the length that the file was created with are buffered. Their disk space is reserved, so a full disk
-//!   cannot make them fail later.
+//!   bytes within the length that the file was created with are buffered. Their disk space is reserved, but a
+//!   copy-on-write file system may refuse them all the same. They then stay in memory until a later sync has room.
 //! - Writes are counted, so that a sync can wait briefly for more, and cover them too ([`OpenFile::await_writes`]).
 //! - A small sync first writes zeros ahead of the log's end. The next syncs then only cover bytes that replace earlier
 //!   ones, which is cheaper, because the file system has no metadata to record.
@@ -13,6 +13,7 @@
 //! The buffer has two locks. `pending` is held only while memory is copied, and `writing` while the file is written. So
 //! an append does not wait for the thread that writes to the file.
 
+use std::collections::VecDeque;
 use std::fs::{File, Metadata};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -22,7 +23,7 @@ use std::{io, mem, thread};
 
 use kv_core::storage::disk::DiskError;
 
-use super::folder::{disk_error, is_exhausted};
+use super::folder::{disk_error, is_exhausted, is_full};
 use crate::server::mutex::lock;
 
 /// The buffer consists of pieces of up to this many bytes, so that it grows without moving, and shrinks while it is
@@ -96,12 +97,21 @@ struct Writing {
     /// The piece that is swapped with [`Pending::last`], so that both keep their memory. It is empty while no thread
     /// writes to the file.
     spare: Vec<u8>,
+    /// The pieces that have left [`Pending`], oldest first. They outlast a flush only if the disk is full.
+    waiting: VecDeque<Piece>,
     /// The end of the written records.
     end: u64,
     /// The end of the zeros ahead of the records.
     zeros_end: u64,
     /// The number of bytes written since the last sync.
     unsynced: u64,
+}
+
+/// Bytes that belong at an offset of the file.
+#[derive(Debug)]
+struct Piece {
+    offset: u64,
+    bytes: Vec<u8>,
 }
 
 /// How a read has ended that may use only the cache of the operating system.
@@ -185,7 +195,23 @@ impl OpenFile {
         bytes: Vec<u8>,
     ) -> Result<Vec<u8>, DiskError> {
         let bytes = self.prepare_read(offset, length, bytes)?;
-        self.fill(bytes, offset)
+        let Some(buffer) = &self.buffer else { return self.fill(bytes, offset) };
+
+        let mut writing = lock(&buffer.writing);
+        match self.flush_buffer_locked(buffer, &mut writing) {
+            Ok(_) => {
+                drop(writing);
+                self.fill(bytes, offset)
+            }
+            Err(DiskError::Full) => {
+                let mut bytes = self.fill(bytes, offset)?;
+                for piece in &writing.waiting {
+                    piece.copy_into(&mut bytes, offset);
+                }
+                Ok(bytes)
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Like [`Self::read`], but returns `None` if the operating system says that it would have to wait for the device.
@@ -194,6 +220,11 @@ impl OpenFile {
         offset: u64,
         length: u64,
     ) -> Option<Result<Vec<u8>, DiskError>> {
+        // The bytes of a segment may still be in its buffer.
+        if self.buffer.is_some() {
+            return Some(self.read(offset, length));
+        }
+
         let mut bytes = match self.prepare_read(offset, length, Vec::new()) {
             Ok(bytes) => bytes,
             Err(error) => return Some(Err(error)),
@@ -215,7 +246,6 @@ impl OpenFile {
         if offset.checked_add(length).is_none_or(|end| end > self.len()) {
             return Err(DiskError::OutOfBounds);
         }
-        self.flush_buffer()?;
 
         let length = usize::try_from(length).map_err(|_| DiskError::OutOfBounds)?;
         bytes.reserve_exact(length);
@@ -305,12 +335,13 @@ impl OpenFile {
     /// that is 0 until something was written since it was opened.
     ///
     /// After an error, the state of the file is unknown, because the operating system may have dropped what it could
-    /// not write. So every later call fails as well.
+    /// not write. So every later call fails as well. The exception is [`DiskError::Full`], which has lost nothing.
     pub(super) fn sync(&self) -> Result<u64, DiskError> {
         // The flag is cleared first, so a write that arrives during this sync sets it again for the next one.
         let was_dirty = self.dirty.swap(false, Ordering::AcqRel);
         if was_dirty {
-            let end = self.flush_buffer()?;
+            let end =
+                self.flush_buffer().inspect_err(|_| self.dirty.store(true, Ordering::Release))?;
             self.write_zeros_ahead().map_err(|error| self.record_failure(error))?;
             wait_for_device(&self.file, File::sync_data)
                 .map_err(|error| self.record_failure(error))?;
@@ -370,8 +401,8 @@ impl OpenFile {
         self.flush_buffer_locked(buffer, &mut lock(&buffer.writing))
     }
 
-    /// Writes the buffer to the file, under the lock. Its bytes were accepted before, so any error now,
-    /// even a full disk, is a failure of the device.
+    /// Writes the buffer to the file, under the lock. If the disk is full, the rest waits for the next call. Any other
+    /// error is a failure of the device, because the bytes were accepted before.
     fn flush_buffer_locked(
         &self,
         buffer: &Buffer,
@@ -379,27 +410,35 @@ impl OpenFile {
     ) -> Result<u64, DiskError> {
         // Take the bytes out, so that appends can go on during the write.
         let mut pending = lock(&buffer.pending);
-        let offset = pending.offset;
+        let mut offset = pending.offset;
         let end = pending.end;
         let full = mem::take(&mut pending.full);
         mem::swap(&mut pending.last, &mut writing.spare);
         drop(pending);
 
-        // Each full piece is freed as soon as it is written.
-        let mut bytes = 0;
-        let mut write = |piece: &[u8]| -> io::Result<()> {
-            with_retries(|| self.file.write_all_at(piece, offset + bytes))?;
-            bytes += piece.len() as u64;
-            Ok(())
-        };
-        let mut written = full.into_iter().try_for_each(|piece| write(&piece));
-        if written.is_ok() {
-            written = write(&writing.spare);
+        for bytes in full {
+            let piece = Piece { offset, bytes };
+            offset += piece.bytes.len() as u64;
+            writing.waiting.push_back(piece);
+        }
+        if !writing.spare.is_empty() {
+            let bytes = mem::take(&mut writing.spare);
+            writing.waiting.push_back(Piece { offset, bytes });
         }
 
-        writing.note_write(offset, bytes);
-        writing.spare.clear();
-        written.map_err(|error| self.record_failure(error))?;
+        while let Some(mut piece) = writing.waiting.pop_front() {
+            match with_retries(|| self.file.write_all_at(&piece.bytes, piece.offset)) {
+                Ok(()) => writing.note_write(piece.offset, piece.bytes.len() as u64),
+                Err(error) if is_full(&error) => {
+                    writing.waiting.push_front(piece);
+                    return Err(DiskError::Full);
+                }
+                Err(error) => return Err(self.record_failure(error)),
+            }
+            // The memory of the last piece is used again, and that of the others is freed.
+            piece.bytes.clear();
+            writing.spare = piece.bytes;
+        }
         Ok(end)
     }
 
@@ -449,8 +488,11 @@ impl OpenFile {
         let has_zeros_left = writing.end < writing.zeros_end;
         if unsynced <= SMALL_SYNC_BYTES && !has_zeros_left && writing.end < end {
             let zeros = vec![0; (end - writing.end) as usize];
-            with_retries(|| self.file.write_all_at(&zeros, writing.end))?;
-            writing.zeros_end = end;
+            match with_retries(|| self.file.write_all_at(&zeros, writing.end)) {
+                // The zeros only save time, so a full disk does without them.
+                Err(error) if !is_full(&error) => return Err(error),
+                _ => writing.zeros_end = end,
+            }
         }
         Ok(())
     }
@@ -493,6 +535,18 @@ impl Buffer {
     }
 }
 
+impl Piece {
+    /// Copies this piece into `bytes`, which were read at `offset`, as far as the two overlap.
+    fn copy_into(&self, bytes: &mut [u8], offset: u64) {
+        let start = self.offset.max(offset);
+        let from = self.bytes.iter().skip((start - self.offset) as usize);
+        let to = bytes.iter_mut().skip((start - offset) as usize);
+        for (to, from) in to.zip(from) {
+            *to = *from;
+        }
+    }
+}
+
 impl Writing {
     fn note_write(&mut self, offset: u64, bytes: u64) {
         self.unsynced += bytes;
@@ -531,14 +585,35 @@ mod tests {
 
     #[test]
     fn after_a_failed_sync_every_later_one_fails_too() {
-        // The first device cannot be synced. The second is full, which shows only at the sync.
-        for (device, is_segment) in [("/dev/null", false), ("/dev/full", true)] {
-            let device = File::options().write(true).open(device).unwrap();
+        for is_segment in [false, true] {
+            // This device cannot be synced.
+            let device = File::options().write(true).open("/dev/null").unwrap();
             let file = OpenFile::created(device, 100, 1, is_segment);
             file.write(0, b"record").unwrap();
             let failed = file.sync();
             assert!(matches!(failed, Err(DiskError::Io(_))), "{failed:?}");
             assert_eq!(file.sync(), failed);
         }
+    }
+
+    #[test]
+    fn writes_that_a_full_disk_refuses_stay_readable_and_reach_it_later() {
+        // This device reads as zeros, and has no room for any write.
+        let device = File::options().read(true).write(true).open("/dev/full").unwrap();
+        let all = Vec::from_iter((0..3 * PIECE_BYTES).map(|at| (at % 251) as u8));
+        let length = all.len() as u64;
+        let mut file = OpenFile::created(device, length, 1, true);
+
+        for part in [0..10, 10..2 * PIECE_BYTES, 2 * PIECE_BYTES..all.len()] {
+            file.write(part.start as u64, &all[part.clone()]).unwrap();
+            assert_eq!([file.sync(), file.sync()], [Err(DiskError::Full), Err(DiskError::Full)]);
+            assert!(file.read(5, part.end as u64 - 6).unwrap() == all[5..part.end - 1]);
+        }
+
+        file.file = tempfile::tempfile().unwrap();
+        assert_eq!(file.sync(), Ok(length));
+        let mut stored = vec![0; all.len()];
+        file.file.read_exact_at(&mut stored, 0).unwrap();
+        assert!(stored == all);
     }
 }

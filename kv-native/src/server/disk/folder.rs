@@ -14,7 +14,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, ErrorKind, Write as _};
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,11 +22,11 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
 use kv_core::model::id::{FileId, FileKind};
 use kv_core::storage::disk::DiskError;
-use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
-use rustix::io::{Errno, retry_on_intr};
+use rustix::io::Errno;
 
 use super::file::{OpenFile, wait_for_device};
 use super::next_segment::NextSegment;
+use super::space::{allocate, is_hollow};
 use crate::server::mutex::lock;
 
 const LOCK_FILE: &str = "lock";
@@ -36,9 +36,6 @@ const GROUP_AND_OTHERS: u32 = 0o077;
 
 /// The creation number of all files that existed when the folder was opened.
 const EXISTING: u64 = 1;
-
-/// How file systems refuse an operation that they lack. The first two differ on macOS, but not on Linux.
-const UNSUPPORTED: [Errno; 4] = [Errno::OPNOTSUPP, Errno::NOTSUP, Errno::NOSYS, Errno::INVAL];
 
 /// An open data folder, which no other process can change.
 #[derive(Debug)]
@@ -188,7 +185,7 @@ impl Folder {
             .create_new(true)
             .open(&path)
             .map_err(disk_error)?;
-        if let Err(error) = allocate(&created, length) {
+        if let Err(error) = allocate(&created, file.kind(), length) {
             // The first error is the one to report, even if the unused file cannot be removed.
             drop(fs::remove_file(&path));
             return Err(disk_error(error));
@@ -319,43 +316,16 @@ fn open_files(folder: &Path, options: &OpenOptions) -> io::Result<BTreeMap<FileI
         // Opening anything but a regular file may block forever.
         if entry.file_type().is_ok_and(|kind| kind.is_file()) {
             let file = options.open(entry.path())?;
-            files.insert(id, Arc::new(OpenFile::existing(file, EXISTING, is_segment(id))?));
+            // A reserve that takes no space is useless. It counts as empty, so that the store creates it again.
+            let opened = if id == FileId::RESERVE && is_hollow(&file.metadata()?) {
+                OpenFile::created(file, 0, EXISTING, false)
+            } else {
+                OpenFile::existing(file, EXISTING, is_segment(id))?
+            };
+            files.insert(id, Arc::new(opened));
         }
     }
     Ok(files)
-}
-
-/// Gives a new file its length, and reserves space for it on the device.
-pub(super) fn allocate(file: &File, length: u64) -> io::Result<()> {
-    if length == 0 {
-        return Ok(());
-    }
-
-    // A file system may fill all its free blocks before it fails, and a node with a full disk tries to create a file at
-    // each write. So the free space is checked first, on file systems that report a size.
-    let cannot_fit = fstatvfs(file).is_ok_and(|stats| {
-        stats.f_blocks > 0 && stats.f_bfree.saturating_mul(stats.f_frsize) < length
-    });
-    if cannot_fit {
-        return Err(Errno::NOSPC.into());
-    }
-
-    match retry_on_intr(|| fallocate(file, FallocateFlags::empty(), 0, length)) {
-        Ok(()) => file.set_len(length),
-        // This file system cannot reserve space, so zeros are written.
-        Err(error) if UNSUPPORTED.contains(&error) => write_zeros(file, length),
-        Err(error) => Err(error.into()),
-    }
-}
-
-fn write_zeros(mut file: &File, mut length: u64) -> io::Result<()> {
-    let zeros = vec![0; 1 << 20];
-    while length > 0 {
-        let part = usize::try_from(length).map_or(zeros.len(), |left| left.min(zeros.len()));
-        file.write_all(&zeros[..part])?;
-        length -= part as u64;
-    }
-    Ok(())
 }
 
 fn is_segment(file: FileId) -> bool {
@@ -427,12 +397,16 @@ pub(super) fn disk_error(error: io::Error) -> DiskError {
         return DiskError::Exhausted(error.to_string());
     }
     match error.kind() {
-        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => DiskError::Full,
+        _ if is_full(&error) => DiskError::Full,
         ErrorKind::NotFound => DiskError::NotFound,
         ErrorKind::AlreadyExists => DiskError::Exists,
         ErrorKind::UnexpectedEof => DiskError::OutOfBounds,
         _ => DiskError::Io(error.to_string()),
     }
+}
+
+pub(super) fn is_full(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 
 /// Whether the process or the machine has run out of file descriptors or memory. That may be temporary, and
@@ -496,14 +470,6 @@ impl std::error::Error for FolderError {}
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// If `allocate` asked ext4 for this much room, the error would be "file too large". So `Full` shows that the
-    /// check of the free space has refused the file first.
-    #[test]
-    fn a_file_that_cannot_fit_is_refused_before_any_block_is_taken() {
-        let refusal = allocate(&tempfile::tempfile().unwrap(), 1 << 62).unwrap_err();
-        assert_eq!(disk_error(refusal), DiskError::Full);
-    }
 
     #[test]
     fn file_names_are_parsed_strictly() {

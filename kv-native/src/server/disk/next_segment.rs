@@ -9,9 +9,10 @@ use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use kv_core::model::id::FileKind;
 use kv_core::storage::StoreOptions;
 
-use super::folder::allocate;
+use super::space::allocate;
 
 const TEMPORARY_NAME: &str = "next.log";
 
@@ -80,6 +81,6 @@ fn has_space(folder: &Path) -> bool {
 
 fn create(path: &Path) -> io::Result<File> {
     let file = OpenOptions::new().read(true).write(true).create_new(true).open(path)?;
-    allocate(&file, SEGMENT_BYTES)?;
+    allocate(&file, Some(FileKind::Log), SEGMENT_BYTES)?;
     Ok(file)
 }

@@ -76,10 +76,13 @@ fn compact_all_shards(cluster: &mut Cluster) -> Verdict {
 }
 
 /// Clients write until the disks are full. Deletes must succeed and free every disk, and then writes
-/// must succeed again.
+/// must succeed again. In half of the runs, the disks need free space even to overwrite a file.
 pub(super) fn full_disks(cluster: &mut Cluster) -> Verdict {
     let keyspace = one_of(&KEYSPACES, &mut cluster.rng);
     for node in cluster.running() {
+        if cluster.setup.seed % 2 == 1 {
+            cluster.machine(node).disk.copy_on_write();
+        }
         // `Fill` leaves the disk only `free` more bytes.
         cluster.act(Action::Fill { node, free: 500_000 })?;
     }

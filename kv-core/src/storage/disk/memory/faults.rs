@@ -34,6 +34,8 @@ pub enum BadSector {
 pub(super) struct Faults {
     /// The most bytes that all files together may have; `None` for no limit.
     pub(super) capacity: Option<u64>,
+    /// Whether replacing bytes needs free space for a copy of them.
+    pub(super) copies_on_write: bool,
     /// The number of operations until the power fails; `None` for never.
     pub(super) operations_until_power_loss: Option<u64>,
     /// Whether creating a file fails, as if the process had run out of file descriptors.
@@ -91,6 +93,12 @@ impl MemoryDisk {
     /// Limits the total size of all files, or removes the limit. Existing files may already exceed it.
     pub fn limit(&mut self, capacity: Option<u64>) {
         self.faults.capacity = capacity;
+    }
+
+    /// From now on, the disk replaces bytes like btrfs or ZFS: it needs free space for the new ones before it releases
+    /// the old ones. The log is buffered, so for its files, only the sync finds out.
+    pub fn copy_on_write(&mut self) {
+        self.faults.copies_on_write = true;
     }
 
     /// The limit on the total size of all files, if there is one.

@@ -68,6 +68,15 @@ impl File {
         self.durable.is_some() && self.pending.is_empty()
     }
 
+    /// The bytes of the writes since the last sync.
+    pub(super) fn pending_bytes(&self) -> u64 {
+        let bytes_of = |change: &Change| match change {
+            Change::Write { bytes, .. } => bytes.len() as u64,
+            Change::Grow { .. } | Change::Truncate { .. } => 0,
+        };
+        self.pending.iter().map(bytes_of).sum()
+    }
+
     /// Whether the file was created or truncated since the last sync.
     pub(super) fn is_resized(&self) -> bool {
         self.pending.iter().any(|change| !matches!(change, Change::Write { .. }))
