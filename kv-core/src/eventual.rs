@@ -95,10 +95,11 @@ use crate::model::request::eventual::{EventualReply, EventualRequest};
 use crate::model::ring::layout::Layout;
 use crate::model::ring::moves::PhaseId;
 use crate::model::settings::Settings;
-use crate::model::time::{AgreedTime, HybridClock, Mono, Now, Stamp, Wall};
+use crate::model::time::{AgreedTime, ExpiryTime, HybridClock, Mono, Now, Stamp};
 use crate::model::timers::earliest;
 use crate::model::version::{Clock, Dot, Object};
 use crate::peers;
+use crate::peers::clock_jumps::ClockJumps;
 use crate::peers::outdated_folders::UncheckedStart;
 use crate::requests::{Forward, Origin, UnappliedWrite, Whose, Withdraw};
 use crate::storage::Store;
@@ -126,6 +127,7 @@ pub struct Env<'a> {
     pub now: Now,
     /// The wall time that the members agree on, as a range from `earliest` to `latest`. It decides when values expire.
     pub time: AgreedTime,
+    pub(crate) clock_jumps: &'a ClockJumps,
     /// The current layout. This node is a member of it.
     pub layout: &'a Layout,
     pub settings: &'a Settings,
@@ -142,12 +144,17 @@ pub struct Env<'a> {
     pub out: &'a mut Outbox,
 }
 
-impl Env<'_> {
+impl<'a> Env<'a> {
+    /// The time by which reads hide expired values.
+    fn expiry_time(&self) -> ExpiryTime<'a> {
+        self.clock_jumps.expiry_time(self.now, self.time.earliest)
+    }
+
     /// The time up to which expired values may be removed for good. `None` while this node has yet to compare its wall
     /// clock with those of the other members, because its clock may be wrong.
-    fn certain_time(&self) -> Option<Wall> {
+    fn certain_time(&self) -> Option<ExpiryTime<'a>> {
         let is_certain = self.time.is_compared || self.layout.members.len() == 1;
-        is_certain.then_some(self.time.earliest)
+        is_certain.then_some(self.expiry_time())
     }
 }
 

@@ -98,6 +98,7 @@ records! {
     104 => node::Proposal,
     105 => node::Restore,
     106 => node::Pasts,
+    107 => node::StoredJumps,
     110 => raft::Base,
     111 => raft::Ballot,
     112 => raft::LogEntry<'_>,

@@ -74,6 +74,7 @@ mod state;
 mod status;
 mod store_maintenance;
 mod view;
+mod wall_clock;
 mod watchdog;
 mod wiring;
 
@@ -102,6 +103,7 @@ use crate::model::settings::{Setting, Settings};
 use crate::model::time::{HybridClock, Micros, Mono, Now};
 use crate::model::timers::earliest;
 use crate::peers::Peers;
+use crate::peers::clock_jumps::ClockJumps;
 use crate::peers::detours::Detours;
 use crate::peers::outdated_folders::FolderChecks;
 use crate::primitives::injected_bugs::{Bug, is_injected};
@@ -144,6 +146,7 @@ pub struct Node {
     store: Store,
     out: Outbox,
     clock: HybridClock,
+    clock_jumps: ClockJumps,
     rng: Rng,
     settings: SettingsInForce,
     /// The paths through other members that replace failed links.
@@ -201,6 +204,8 @@ impl Node {
             }
             return;
         }
+
+        wall_clock::notice_jump(self, now, disk);
 
         // If the process was paused, users or their permissions may have changed meanwhile. `on_input` notices such a
         // pause, and `follow_users_status` then withdraws from the keyspaces the work whose rights must be checked
@@ -307,6 +312,7 @@ impl Node {
     /// For a clean stop, call this when nothing is outstanding, and go on until [`Self::has_recorded_stop`].
     pub fn prepare_stop(&mut self, now: Now, disk: &mut dyn Disk) {
         if self.halted.is_none() {
+            wall_clock::notice_jump(self, now, disk);
             self.with_folder_checks(now, |folder_checks, env| folder_checks.save(env, disk));
             self.store.record_end();
             let concerns_groups = false;
@@ -426,6 +432,7 @@ impl Node {
     /// Does the periodic work that has no timer of its own, such as reviewing who votes in the Raft groups.
     fn review(&mut self, now: Now, disk: &mut dyn Disk) {
         self.metadata.request_review();
+        wall_clock::save_jumps(self, disk);
         self.with_strong(now, disk, Strong::review);
         metadata::transfer_to_first_listed(now.mono, &mut self.groups, &self.cluster);
         // A node that works much worse than the others hands the groups that it leads to better nodes.

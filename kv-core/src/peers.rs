@@ -20,6 +20,7 @@
 //! of its [`shared_settings`]. A link counts only after both ends have made sure that neither data folder has gone back
 //! in time ([`outdated_folders`]). A *detour* is a route through other members, in place of a link that is down.
 
+pub(crate) mod clock_jumps;
 mod clocks;
 mod delays;
 pub(crate) mod detours;

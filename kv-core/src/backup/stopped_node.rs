@@ -23,7 +23,7 @@ use super::position::{Progress, saved_keys};
 use crate::causal::stored::key_at;
 use crate::eventual::{object_key, parse_object_key, record_of};
 use crate::format::backup::{Description, Page, Part};
-use crate::format::keys::{self, IDENTITY, LAYOUT, SETTINGS};
+use crate::format::keys::{self, CLOCK_JUMPS, IDENTITY, LAYOUT, SETTINGS};
 use crate::format::node::Identity;
 use crate::format::{self, Entry, key_record};
 use crate::model::auth::Auth;
@@ -37,7 +37,8 @@ use crate::model::request::eventual::Record;
 use crate::model::ring;
 use crate::model::ring::layout::{Layout, SHARDS};
 use crate::model::settings::{Setting, Settings, SettingsDocument};
-use crate::model::time::Wall;
+use crate::model::time::{ExpiryTime, Now, Wall};
+use crate::peers::clock_jumps::ClockJumps;
 use crate::storage::disk::{Disk, DiskError};
 use crate::storage::{self, Direction, Store, StoreOptions};
 use crate::strong::ReplayedShard;
@@ -59,7 +60,8 @@ const WITHOUT_LAYOUT: &str = "the layout is lost, so the backup has NO USERS OR 
 pub struct StoppedNode {
     store: Store,
     /// The time from which the remaining lifetimes in `eventual` are counted.
-    now: Wall,
+    now: Now,
+    clock_jumps: ClockJumps,
     steps: VecDeque<Step>,
     contents: Contents,
 }
@@ -127,7 +129,10 @@ impl StoppedNode {
         // Nothing may be flushed to the folder, so the memtable must hold all that applying the Raft logs adds.
         let options = StoreOptions { memtable_bytes: UNLIMITED_MEMTABLE_BYTES, ..options };
         let (store, damage) = Store::open_despite_damage(options, disk)?;
-        let mut node = Self { store, now, steps: VecDeque::new(), contents: Contents::default() };
+        let now = Now { wall: now, ..Now::default() };
+        let clock_jumps = ClockJumps::default();
+        let mut node =
+            Self { store, now, clock_jumps, steps: VecDeque::new(), contents: Contents::default() };
 
         let damage =
             damage.map(|(damage, _)| format!("{damage}; everything after that place is missing"));
@@ -141,6 +146,10 @@ impl StoppedNode {
             node.add_caveat(&fault, "all settings have their defaults", disk);
             None
         });
+        match read(&node.store, CLOCK_JUMPS, "the jumps of the clock", disk) {
+            Ok(jumps) => node.clock_jumps = ClockJumps::resume(&jumps.unwrap_or_default(), now),
+            Err(fault) => node.add_caveat(&fault, "lifetimes in eventual may be too short", disk),
+        }
         match layout {
             FoundLayout::Intact(layout) => {
                 let first = Progress::first(&layout, &settings.unwrap_or_default());
@@ -229,7 +238,8 @@ impl StoppedNode {
         let entries = found.iter().map(|(key, value)| Entry { key, value });
         let page = match part {
             Part::Eventual => {
-                Page::Keys(saved_keys(live_records(entries, self.now).map_err(unusable)?))
+                let now = self.clock_jumps.expiry_time(self.now, self.now.wall);
+                Page::Keys(saved_keys(live_records(entries, now).map_err(unusable)?))
             }
             Part::Strong(_) | Part::Causal(_) => Page::Entries(entries.collect()),
         };
@@ -281,7 +291,7 @@ impl StoppedNode {
         for shard in shards.map(ShardId) {
             let name = format!("shard {} of strong", shard.0);
             let mut ranges = ReplayedShard::ranges(shard);
-            match ReplayedShard::of(shard, me, self.now, &mut self.store, disk) {
+            match ReplayedShard::of(shard, me, self.now.wall, &mut self.store, disk) {
                 ReplayedShard::Nothing => {
                     self.contents.missing_parts.push(name);
                     // The part still gets its `Begin` page, because a backup must have every shard of `strong`.
@@ -393,7 +403,7 @@ fn has_lost_manifest(disk: &dyn Disk) -> bool {
 /// The keys of `eventual` that have a value.
 fn live_records<'a>(
     entries: impl Iterator<Item = Entry<'a>>,
-    now: Wall,
+    now: ExpiryTime<'_>,
 ) -> Result<Vec<Record>, ReadFault> {
     let mut records = Vec::new();
     for Entry { key, value } in entries {

@@ -317,7 +317,7 @@ impl Claims {
 
         self.commit_without_values(env, remove_all_but(kept), state)?;
         // Let the store reclaim the space.
-        env.store.note_dead_range();
+        env.store.note_handed_over_range();
         Ok(())
     }
 }

@@ -15,7 +15,7 @@ use bytes::Bytes;
 
 use crate::model::request::eventual::{ReadValue, Record};
 use crate::model::request::strong::TTL_MAX;
-use crate::model::time::{Micros, Wall};
+use crate::model::time::{ExpiryTime, Micros};
 use crate::model::version::{Clock, Dot, Object, Sibling};
 
 /// What a replica holds under a key.
@@ -44,8 +44,9 @@ impl ReplicaCopy {
 
 /// The values in an object that have not expired, newest first. If a write was repeated through several
 /// coordinators, its value appears once.
-pub(super) fn values_of(object: &Object, now: Wall) -> Vec<ReadValue> {
+pub(super) fn values_of(object: &Object, now: ExpiryTime<'_>) -> Vec<ReadValue> {
     let value = |(dot, sibling): (Dot, &Sibling)| {
+        let now = now.for_value(sibling.stamp);
         let value = sibling.value_at(now)?.clone();
         // A stored value may live longer than a write can ask for. Whoever copies it must be able to write its lifetime.
         let ttl = sibling.expires.map(|end| Micros(end.0.saturating_sub(now.0)).min(TTL_MAX));
@@ -69,7 +70,7 @@ pub(super) fn values_of(object: &Object, now: Wall) -> Vec<ReadValue> {
 }
 
 /// The values of a key, and whether a concurrent delete stands beside them as a sibling.
-pub(crate) fn record_of(key: Bytes, object: &Object, now: Wall) -> Record {
+pub(crate) fn record_of(key: Bytes, object: &Object, now: ExpiryTime<'_>) -> Record {
     let values = values_of(object, now);
     let has_concurrent_delete = !values.is_empty() && object.concurrent_deletes().next().is_some();
     Record { key, values, has_concurrent_delete }

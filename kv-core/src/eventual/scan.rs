@@ -43,7 +43,7 @@ use crate::model::ring::Ring;
 use crate::model::ring::layout::Layout;
 use crate::model::ring::quorums::{Need, Needs};
 use crate::model::settings::{QuorumSize, Setting};
-use crate::model::time::{Micros, Mono, Wall};
+use crate::model::time::{ExpiryTime, Micros, Mono};
 use crate::model::timers::earliest;
 use crate::model::version::{Clock, Object};
 use crate::requests::{Answer, InFlight, OpenRequest, Origin, rules};
@@ -329,7 +329,7 @@ impl Scan {
     }
 
     /// Merges the answers of this round into `records`. Returns where the next round begins.
-    fn merge_round(&mut self, layout: &Layout, me: NodeId, now: Wall) -> Position {
+    fn merge_round(&mut self, layout: &Layout, me: NodeId, now: ExpiryTime<'_>) -> Position {
         let unowned = self.unowned_answers.take().unwrap_or_default();
         self.damaged_member = None;
 
@@ -765,7 +765,7 @@ impl Scans {
         }
 
         // With the earliest possible time, a value is left out only if its lifetime is certainly over.
-        let next = scan.merge_round(env.layout, replica.id(), env.time.earliest);
+        let next = scan.merge_round(env.layout, replica.id(), env.expiry_time());
         if let Some(reply_limit) = scan.range.reply_limit
             && let Err(cause) = reply_limit.check(scan.bytes as u64)
         {

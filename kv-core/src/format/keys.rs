@@ -32,6 +32,9 @@ pub const IDENTITY: &[u8] = b"m/identity";
 /// members are known to have got.
 pub const PAST: &[u8] = b"m/past";
 
+/// The jumps of the node's wall clock.
+pub const CLOCK_JUMPS: &[u8] = b"m/jumps";
+
 /// The layout of the node's cluster.
 pub const LAYOUT: &[u8] = b"m/layout";
 

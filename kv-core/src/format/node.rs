@@ -13,6 +13,7 @@ use super::backup::Description;
 use crate::model::id::{BootCount, Epoch, Incarnation, NodeId};
 use crate::model::message::cluster::ClusterCommand;
 use crate::model::message::folder::{Mark, Start};
+use crate::model::time::{Micros, Stamp};
 
 /// The node that a data folder belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,6 +33,17 @@ pub struct Pasts {
     pub(crate) starts: Vec<Start>,
     /// For each other member, the id of its data folder and a point that the log in that folder has reached.
     pub(crate) marks: BTreeMap<NodeId, (Incarnation, Mark)>,
+}
+
+/// The jumps ahead that the node's wall clock has made, oldest first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredJumps(pub(crate) Vec<StoredJump>);
+
+/// The values of `eventual` with stamps up to `until` expire by a clock that is `lag` behind the wall clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredJump {
+    pub(crate) until: Stamp,
+    pub(crate) lag: Micros,
 }
 
 /// A promise to let one node found the cluster, and nobody else. It is durable before it is sent.

@@ -39,6 +39,8 @@ impl ClusterVersion {
     pub const WHOLE_COMPACTION: Self = Self(6);
     /// Lets responses name their cluster. Clients send that name back, in a header that release 0.5.0 refuses.
     pub const NAMED_CLUSTER: Self = Self(6);
+    /// Lets a node store the jumps of its wall clock.
+    pub const CLOCK_JUMPS: Self = Self(6);
     /// The oldest version that this release supports.
     pub const OLDEST: Self = Self(4);
     /// The newest version that this release supports. New clusters begin with it.

@@ -132,6 +132,44 @@ pub struct AgreedTime {
     pub is_compared: bool,
 }
 
+/// A node's wall clock as it ran before a jump.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FormerClock {
+    /// The values that were written before the jump have stamps up to this one.
+    pub until: Stamp,
+    /// How far this clock is behind the present one, in microseconds.
+    pub lag: i64,
+}
+
+/// The time by which values expire. A value that was written before the node's clock jumped goes by the former clock.
+#[derive(Clone, Copy, Debug)]
+pub struct ExpiryTime<'a> {
+    /// The earliest that the time can be, by the clocks of the members.
+    pub agreed: Wall,
+    /// What the node's own clock shows.
+    pub own: Wall,
+    /// The clock before each jump, oldest first.
+    pub former: &'a [FormerClock],
+}
+
+impl ExpiryTime<'_> {
+    /// The time for the value with this stamp. It is never later than `agreed`.
+    #[must_use]
+    pub fn for_value(self, stamp: Stamp) -> Wall {
+        match self.former.iter().find(|clock| stamp <= clock.until) {
+            Some(clock) => self.agreed.min(Wall(self.own.0.saturating_sub_signed(clock.lag))),
+            None => self.agreed,
+        }
+    }
+
+    /// The same clocks, this long ago.
+    #[must_use]
+    pub fn before(self, span: Micros) -> Self {
+        let earlier = |time: Wall| Wall(time.0.saturating_sub(span.0));
+        Self { agreed: earlier(self.agreed), own: earlier(self.own), ..self }
+    }
+}
+
 /// A reading of the clock of a Raft log, in microseconds. It measures durations, not civil time: the
 /// leader advances it as its own monotonic clock runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

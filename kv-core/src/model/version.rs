@@ -36,7 +36,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::model::id::{ClusterId, Incarnation};
-use crate::model::time::{Stamp, Wall};
+use crate::model::time::{ExpiryTime, Stamp, Wall};
 use crate::primitives::codec;
 use crate::primitives::hash;
 use crate::primitives::injected_bugs::{Bug, is_injected};
@@ -519,16 +519,18 @@ impl Object {
         self.live().next().is_some()
     }
 
-    /// When the first of the values expires. `None` if none of them does.
+    /// When the first of the values expires, and the stamp of that value. `None` if none of them expires.
     #[must_use]
-    pub fn first_end(&self) -> Option<Wall> {
-        self.siblings.values().filter_map(Sibling::end).min()
+    pub fn first_end(&self) -> Option<(Wall, Stamp)> {
+        self.siblings.values().filter_map(|sibling| Some((sibling.end()?, sibling.stamp))).min()
     }
 
     /// Drops the values that have expired by now. The clock still covers them, so they look replaced to every copy that
     /// merges this one. The older values that they had replaced do not return either.
-    pub fn drop_expired(&mut self, now: Wall) {
-        self.siblings.retain(|_, sibling| sibling.end().is_none_or(|end| now < end));
+    pub fn drop_expired(&mut self, now: ExpiryTime<'_>) {
+        self.siblings.retain(|_, sibling| {
+            sibling.end().is_none_or(|end| now.for_value(sibling.stamp) < end)
+        });
     }
 
     /// The writes whose values are still there.

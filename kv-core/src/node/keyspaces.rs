@@ -22,6 +22,7 @@ use crate::model::settings::Settings;
 use crate::model::time::{HybridClock, Mono, Now};
 use crate::model::timers::earliest;
 use crate::peers::Peers;
+use crate::peers::clock_jumps::ClockJumps;
 use crate::peers::outdated_folders::FolderChecks;
 use crate::primitives::rng::Rng;
 use crate::raft::consistency_checks::Checks;
@@ -55,6 +56,7 @@ pub(super) struct Env<'a> {
     pub replica_checks: &'a mut Checks,
     pub rng: &'a mut Rng,
     pub clock: &'a mut HybridClock,
+    pub clock_jumps: &'a ClockJumps,
     /// The snapshots of the store that are kept readable for backups.
     pub pins: &'a mut Pins,
     pub store: &'a mut Store,
@@ -223,6 +225,7 @@ impl Env<'_> {
             settings: self.settings,
             settings_stamp: self.peers.settings().document().latest(),
             time: self.peers.agreed_time(self.now),
+            clock_jumps: self.clock_jumps,
             peers: self.peers.view(),
             // `Some` until all members have checked that this node's data folder is not outdated.
             unchecked: self.folder_checks.unchecked_start(layout),

@@ -25,7 +25,7 @@ use crate::cluster::change::NAME_BYTES;
 use crate::eventual::{Counters, Eventual, PartitionClocks};
 use crate::format;
 use crate::format::backup::Description;
-use crate::format::keys::{IDENTITY, LAYOUT, PAST, PROMISE, RESTORE, SETTINGS};
+use crate::format::keys::{CLOCK_JUMPS, IDENTITY, LAYOUT, PAST, PROMISE, RESTORE, SETTINGS};
 use crate::format::node::{Identity, Restore};
 use crate::io::outbox::Outbox;
 use crate::io::{Boot, Founding};
@@ -39,6 +39,7 @@ use crate::model::ring::layout::{Layout, Member, SHARDS};
 use crate::model::settings::{Setting, Settings, SettingsDocument};
 use crate::model::time::{HybridClock, Now};
 use crate::peers::Peers;
+use crate::peers::clock_jumps::ClockJumps;
 use crate::peers::detours::Detours;
 use crate::peers::outdated_folders::{FolderChecks, Record, is_log_outdated};
 use crate::primitives::hash;
@@ -106,6 +107,8 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenE
     let restored = read_restored_backup(&mut store, &*disk)?;
     let document: SettingsDocument =
         read(&mut store, &*disk, SETTINGS, "the settings")?.unwrap_or_default();
+    let jumps =
+        read(&mut store, &*disk, CLOCK_JUMPS, "the jumps of the clock")?.unwrap_or_default();
     let (counters, clocks) = counters_and_clocks(&store, &*disk, identity.boot)?;
     let (record, start_at) =
         record_start(&mut store, disk, &identity, layout.as_ref(), boot.entropy)?;
@@ -145,6 +148,7 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenE
         store,
         out,
         clock: HybridClock::default(),
+        clock_jumps: ClockJumps::resume(&jumps, now),
         rng,
         settings: SettingsInForce::new(settings),
         review_at: now.mono + super::REVIEW_INTERVAL,

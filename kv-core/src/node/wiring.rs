@@ -36,6 +36,7 @@ impl Node {
             replica_checks: &mut self.replica_checks,
             rng: &mut self.rng,
             clock: &mut self.clock,
+            clock_jumps: &self.clock_jumps,
             pins: &mut self.pins,
             store: &mut self.store,
             disk,

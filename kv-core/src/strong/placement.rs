@@ -281,7 +281,7 @@ impl Placement {
         env.checks.forget(shard.group(), batch);
         state_location::remove_state(shard, batch);
         // Let the store reclaim the space.
-        env.store.note_dead_range();
+        env.store.note_handed_over_range();
         self.dismissed.remove(&shard);
 
         // The requests that wait at this replica must try another one.

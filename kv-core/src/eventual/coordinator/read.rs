@@ -287,7 +287,7 @@ impl ActiveCoordinator<'_, '_> {
         // is none. Only a put goes on anyway: a value that it has not seen becomes its sibling.
         let may_miss_key = !call.plan.reads_for_put()
             && self.env.layout.may_lack_keys(call.plan.partition)
-            && values_of(&merged, self.env.time.earliest).is_empty();
+            && values_of(&merged, self.env.expiry_time()).is_empty();
         if may_miss_key {
             return self.finish(correlation, Err(Unavailable::Refilling.into()));
         }
@@ -381,7 +381,7 @@ impl ActiveCoordinator<'_, '_> {
         };
         // Only the values of the record are needed, so its key is left empty.
         let Record { values, has_concurrent_delete, .. } =
-            record_of(Bytes::new(), merged, self.env.time.earliest);
+            record_of(Bytes::new(), merged, self.env.expiry_time());
         let receipt = Box::new(read.receipt.clone());
         let context = Context::of(&call.plan.key, seen);
         let reply = EventualReply::Read { values, has_concurrent_delete, context, receipt };

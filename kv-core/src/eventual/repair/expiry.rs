@@ -8,7 +8,8 @@
 //! sibling. So the owner only drops the expired value from its own copy, whose version vector then says that the value
 //! was replaced. Hints or anti-entropy bring that copy to the other owners.
 //!
-//! Lifetimes are compared with the time that the members agree on, so one wrong clock expires nothing early. The Merkle
+//! Lifetimes are compared with the time that the members agree on, so one wrong clock expires nothing early. With
+//! too few members for that, each node [notices the jumps](crate::peers::clock_jumps) of its own clock. The Merkle
 //! tree of each partition lists the keys that expire, so no step has to search the store.
 
 use alloc::vec::Vec;
@@ -24,7 +25,7 @@ use crate::model::limit::Limit;
 use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{Basis, EventualRequest, QuorumOptions};
 use crate::model::settings::Setting;
-use crate::model::time::{Micros, Wall};
+use crate::model::time::{ExpiryTime, Micros};
 use crate::model::version::Context;
 use crate::requests::Origin;
 use crate::storage::Waits;
@@ -44,7 +45,7 @@ pub(super) fn delete_expired(
 ) -> bool {
     // There is no certain time until this node has compared its wall clock with those of the others.
     let Some(now) = env.certain_time() else { return false };
-    let cutoff = Wall(now.0.saturating_sub(GRACE_PERIOD.0));
+    let cutoff = now.before(GRACE_PERIOD);
     let expired = choose_expired(env, replica, cutoff);
 
     // A tree remembers only a limited number of expiring keys. If one that it has left out may have expired, the tree
@@ -52,7 +53,7 @@ pub(super) fn delete_expired(
     let trees_to_rebuild: Vec<PartitionId> = replica
         .trees()
         .iter()
-        .filter(|(_, tree)| tree.needs_rebuild_for_expiry(cutoff))
+        .filter(|(_, tree)| tree.needs_rebuild_for_expiry(cutoff.agreed))
         .map(|(partition, _)| partition)
         .collect();
     for partition in trees_to_rebuild {
@@ -83,7 +84,11 @@ pub(super) fn delete_expired(
 
 /// The expired keys for one step, from the partitions in which this node is the first reachable owner and a write
 /// quorum is reachable.
-fn choose_expired(env: &Env<'_>, replica: &Replica, cutoff: Wall) -> Vec<(PartitionId, Bytes)> {
+fn choose_expired(
+    env: &Env<'_>,
+    replica: &Replica,
+    cutoff: ExpiryTime<'_>,
+) -> Vec<(PartitionId, Bytes)> {
     let write_quorum = env.settings.get(Setting::WriteQuorum);
     let mut expired = Vec::new();
 
@@ -113,7 +118,7 @@ fn remove_expired(
     coordinator: &mut Coordinator,
     partition: PartitionId,
     key: &Bytes,
-    cutoff: Wall,
+    cutoff: ExpiryTime<'_>,
 ) {
     let Ok(Some((stored, _))) = load(env, partition, key) else { return };
     let mut unexpired = stored.clone();

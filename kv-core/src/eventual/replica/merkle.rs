@@ -24,7 +24,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::model::id::PartitionId;
-use crate::model::time::Wall;
+use crate::model::time::{ExpiryTime, Stamp, Wall};
 use crate::model::version::{Dot, Object};
 use crate::primitives::hash::{self, Rolling};
 use crate::primitives::injected_bugs::{Bug, is_injected};
@@ -48,8 +48,8 @@ pub(crate) struct Summary {
     deletes_hash: u64,
     /// Whether there is an object without a live value.
     is_tombstone: bool,
-    /// When the first of the values expires, if any does.
-    expires: Option<Wall>,
+    /// When the first of the values expires, if any does, and the stamp of that value.
+    expires: Option<(Wall, Stamp)>,
     /// The size of the key and its values, in bytes.
     bytes: u64,
 }
@@ -152,8 +152,8 @@ pub(crate) struct Tree {
     has_unlisted_tombstones: bool,
     /// The number of keys with a live value.
     live_keys: u64,
-    /// The keys with values that expire, by the time when the first one does.
-    expiring: BTreeSet<(Wall, Bytes)>,
+    /// The keys with values that expire, by the time when the first one does, each with the stamp of that value.
+    expiring: BTreeMap<(Wall, Bytes), Stamp>,
     /// The earliest time at which a key expires that `expiring` had to leave out, because there were too many.
     first_unlisted_expiry: Option<Wall>,
 }
@@ -184,7 +184,7 @@ impl Tree {
     /// not fit into that list has.
     pub(crate) fn needs_rebuild_for_expiry(&self, now: Wall) -> bool {
         self.first_unlisted_expiry.is_some_and(|end| end <= now)
-            && self.expired(now).next().is_none()
+            && self.expiring.keys().next().is_none_or(|(end, _)| now < *end)
     }
 
     /// Whether the node stores nothing of the partition.
@@ -220,18 +220,21 @@ impl Tree {
     }
 
     /// The keys with a value that has expired by now.
-    pub(crate) fn expired(&self, now: Wall) -> impl Iterator<Item = &Bytes> {
-        let expired = self.expiring.iter().take_while(move |(end, _)| *end <= now);
-        expired.map(|(_, key)| key)
+    pub(crate) fn expired(&self, now: ExpiryTime<'_>) -> impl Iterator<Item = &Bytes> {
+        self.expiring
+            .iter()
+            .take_while(move |((end, _), _)| *end <= now.agreed)
+            .filter(move |((end, _), stamp)| *end <= now.for_value(**stamp))
+            .map(|((_, key), _)| key)
     }
 
     /// Applies the change of one key.
     fn change(&mut self, leaf: usize, key: &Bytes, before: Summary, after: Summary) {
-        if let Some(end) = before.expires {
+        if let Some((end, _)) = before.expires {
             self.expiring.remove(&(end, key.clone()));
         }
-        if let Some(end) = after.expires {
-            self.note_expiring(end, key);
+        if let Some((end, stamp)) = after.expires {
+            self.note_expiring(end, stamp, key);
         }
 
         self.hashes.replace(leaf, before.hash(), after.hash());
@@ -252,13 +255,11 @@ impl Tree {
     }
 
     /// Remembers when a key expires. If there are too many such keys, forgets the one that expires last.
-    fn note_expiring(&mut self, end: Wall, key: &Bytes) {
-        self.expiring.insert((end, key.clone()));
+    fn note_expiring(&mut self, end: Wall, stamp: Stamp, key: &Bytes) {
+        self.expiring.insert((end, key.clone()), stamp);
         if self.expiring.len() > EXPIRING_MAX
-            && let Some(last) = self.expiring.last().cloned()
+            && let Some(((last_end, _), _)) = self.expiring.pop_last()
         {
-            self.expiring.remove(&last);
-            let (last_end, _) = last;
             self.first_unlisted_expiry =
                 Some(self.first_unlisted_expiry.map_or(last_end, |end| end.min(last_end)));
         }
@@ -426,7 +427,6 @@ impl Building {
 mod tests {
     use super::*;
     use crate::model::id::Incarnation;
-    use crate::model::time::Stamp;
     use crate::model::version::{Context, Sibling};
     use crate::primitives::rng::Rng;
 
