@@ -1,7 +1,7 @@
 //! A token or a client certificate has only its rights, even while the cluster requires none.
 
 use kv_tests::etcd::Etcd;
-use kv_tests::{Events, NodeProcess, Socket, eventually};
+use kv_tests::{Answer, Events, NodeProcess, Socket, eventually};
 use serde_json::json;
 
 use super::{PASSWORD, SecuredCluster, allowed_users, ask};
@@ -82,6 +82,24 @@ fn a_watch_ends_with_the_rights_of_its_token() {
 
 #[test]
 #[ignore = "slow"]
+fn a_user_cannot_use_the_session_of_another_client() {
+    let secured = open_cluster();
+    let node = &secured.cluster.nodes[0];
+    let bearer = format!("Bearer {}", secured.token("writer"));
+    let put_in = |opened: Answer| {
+        let opened = opened.expect(200).json();
+        let session = opened["session"].as_str().unwrap();
+        let headers = [("authorization", &*bearer), ("kv-session", session), ("kv-seq", "1")];
+        node.call("PUT", "/v1/strong/keys/app%2F1", &headers, b"v").status
+    };
+
+    assert_eq!(put_in(node.post("/v1/strong/sessions", b"")), 400);
+    assert_eq!(put_in(secured.ask(0, "ann", "POST", "/v1/strong/sessions", "")), 400);
+    assert_eq!(put_in(secured.ask(0, "writer", "POST", "/v1/strong/sessions", "")), 200);
+}
+
+#[test]
+#[ignore = "slow"]
 fn an_invalid_token_has_no_rights() {
     let secured = open_cluster();
     let node = &secured.cluster.nodes[0];
@@ -89,7 +107,7 @@ fn an_invalid_token_has_no_rights() {
     secured.auth(&["remove-user", "writer"], "").ok();
 
     let marked = format!("\u{feff}{}", secured.token("reader"));
-    for token in [&revoked, &marked, "guess", " "] {
+    for token in [&revoked, &marked, "guess"] {
         assert_eq!(super::status(node, token, "DELETE", KEY, ""), 401, "{token:?}");
     }
     node.put(KEY, b"v").expect(200);

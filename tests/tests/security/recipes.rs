@@ -301,7 +301,7 @@ fn three_hosts_get_a_secure_cluster_with_backups_from_one_page() {
         for host in 1 2 3; do healthy kv status --addr https://10.77.0.$host:7101; done
         KV_TOKEN_FILE=app.token kv put hello there 2>&1 | grep -o 'app may not write the key .hello. in eventual'
         (unset KV_TOKEN_FILE; kv get hello 2>&1 | grep -o 'requires a token')
-        kv status --addr 10.77.0.2:7101 2>&1 | grep -o 'Write https://'
+        kv status --addr http://10.77.0.2:7101 2>&1 | grep -o 'Write https://'
         kv status --addr https://127.0.0.2:7101 2>&1 | grep -o 'kv init --also'
         kv auth token app short.token --days 3 && kv get --keyspace strong app/hello --token-file short.token > answer
         kv status | grep -om1 'certificate of app expires in'

@@ -76,12 +76,12 @@ impl<'a> Permissions<'a> {
         Err(Denied::TokenForOthers.into())
     }
 
-    /// The user who makes the request; `None` while the cluster needs no tokens.
+    /// The user who makes the request; `None` without a token or a certificate.
     #[must_use]
     pub fn user(&self) -> Option<&'a Identity> {
-        match (self.caller, &self.auth) {
-            (Caller::User(user), Some(auth)) if auth.enabled => Some(user),
-            _ => None,
+        match self.caller {
+            Caller::User(user) => Some(user),
+            Caller::Anonymous | Caller::Node => None,
         }
     }
 
@@ -108,10 +108,7 @@ impl<'a> Permissions<'a> {
             return Ok(());
         }
         check(&rights).map_err(|missing| {
-            let user_name = match self.caller {
-                Caller::User(user) => Some(Box::from(&*user.name)),
-                Caller::Anonymous | Caller::Node => None,
-            };
+            let user_name = self.user().map(|user| Box::from(&*user.name));
             missing.denied(user_name).into()
         })
     }

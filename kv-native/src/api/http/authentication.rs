@@ -404,22 +404,23 @@ fn matches_any(list: &[&str], path: &str) -> bool {
     })
 }
 
-/// The token of a request. The JSON clients of etcd send it without a scheme.
+/// The token of a request. An empty one counts as none.
 pub(crate) fn token(headers: &HeaderMap) -> Option<&str> {
-    let text = |name: &str| {
-        let value = headers.get(name).filter(|value| !value.is_empty())?;
-        Some(value.to_str().unwrap_or(UNREADABLE_TOKEN))
+    let text = |name: &str| Some(headers.get(name)?.to_str().unwrap_or(UNREADABLE_TOKEN));
+    let in_metadata = || text("token").filter(|token| !token.is_empty());
+    text(AUTHORIZATION.as_str()).and_then(without_scheme).or_else(in_metadata)
+}
+
+/// The token in the value of `Authorization`, unless that is empty or has another scheme.
+fn without_scheme(value: &str) -> Option<&str> {
+    let token = match value.split_once(' ') {
+        Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => token.trim(),
+        Some(_) => return None,
+        None if value.eq_ignore_ascii_case("bearer") => return None,
+        // The JSON clients of etcd send their token without a scheme.
+        None => value,
     };
-    if let Some(value) = text(AUTHORIZATION.as_str()) {
-        match value.split_once(' ') {
-            Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => {
-                return Some(token.trim());
-            }
-            Some(_) => {}
-            None => return Some(value),
-        }
-    }
-    text("token")
+    if token.is_empty() { None } else { Some(token) }
 }
 
 /// The user whose token the request carries, or whom the certificate of its connection names. `None` if the sender
