@@ -22,11 +22,11 @@ use kv_core::model::request::{Reply, Request};
 use super::cluster::Cluster;
 use super::keyspace::{KEYSPACES, key, put};
 use super::{Verdict, require};
+use crate::clients::mixed::one_of;
 use crate::clients::operations::strong;
 use crate::testbed::action::Action;
 use crate::testbed::machine;
 
-const OLD: ClusterVersion = ClusterVersion::OLDEST;
 const NEW: ClusterVersion = ClusterVersion::NEWEST;
 
 /// The number of a write in its session.
@@ -37,7 +37,9 @@ const SESSION_KEY: &str = "in a session";
 
 /// Nodes crash, and return with either release, while links are cut. Then all are upgraded, and that is finalized.
 pub(super) fn rolling(cluster: &mut Cluster) -> Verdict {
-    cluster.start_over_with_release(cluster.setup.clone(), OLD)?;
+    let earlier_versions = Vec::from_iter((ClusterVersion::OLDEST.0..NEW.0).map(ClusterVersion));
+    let old = one_of(&earlier_versions, &mut cluster.rng);
+    cluster.start_over_with_release(cluster.setup.clone(), old)?;
     let nodes = cluster.setup.nodes;
     let mut written = Vec::new();
 
@@ -48,7 +50,7 @@ pub(super) fn rolling(cluster: &mut Cluster) -> Verdict {
         let distance = 1 + cluster.rng.below(u64::from(nodes) - 1) as u16;
         let node = (laggard + distance) % nodes;
         // The first round upgrades a node. Later, one round in three gives a node the old release.
-        let release = if round > 0 && cluster.rng.below(3) == 0 { OLD } else { NEW };
+        let release = if round > 0 && cluster.rng.below(3) == 0 { old } else { NEW };
         cluster.act(Action::Cut { from: laggard, to: node })?;
         restart_with_release(cluster, node, release)?;
         write_new_keys(cluster, &mut written)?;
@@ -57,7 +59,7 @@ pub(super) fn rolling(cluster: &mut Cluster) -> Verdict {
 
         cluster.act(Action::Heal)?;
         let outcome = cluster.call(node, AdminRequest::FinalizeUpgrade.into())?;
-        require!(cluster.layout()?.version == OLD, "the version was raised too early");
+        require!(cluster.layout()?.version == old, "the version was raised too early");
         if release == NEW {
             require!(outcome.is_err(), "a mixed cluster does not refuse to finalize");
         }
@@ -84,7 +86,7 @@ pub(super) fn rolling(cluster: &mut Cluster) -> Verdict {
     }
 
     // After the finalization, there is no way back: a node with the old release must refuse to start.
-    restart_with_release(cluster, laggard, OLD)?;
+    restart_with_release(cluster, laggard, old)?;
     let refusal = cluster.world.failure(laggard).unwrap_or_default();
     require!(
         refusal.contains("was upgraded"),
