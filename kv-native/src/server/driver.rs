@@ -158,15 +158,14 @@ pub(crate) struct Driver {
     phase: Phase,
 }
 
-/// Starts the driver of an opened node on the caller's runtime. The receiver gets the reason why it ended,
-/// and closes without one only if the driver panicked.
-pub(crate) fn start(
+/// Creates the driver of an opened node. What is sent to the handle waits until the driver is [started](Driver::start).
+pub(crate) fn prepare(
     node: Node,
     disk: FileDisk,
     clock: SystemClock,
     limits: &Arc<Limits>,
     recorder: Recorder,
-) -> io::Result<(Handle, oneshot::Receiver<Ending>)> {
+) -> io::Result<(Handle, Driver)> {
     let links = Links::new(node.hello().node, BacklogLimits::of_share(limits.budget.outgoing()));
     let (status, published_status) =
         Publisher::new(PublishedState::of(&node, &links, clock.now().mono));
@@ -174,7 +173,7 @@ pub(crate) fn start(
     let workers = Workers::start(&disk, handle.reporter())?;
     let readers = Readers::new(&disk, handle.reporter());
 
-    let mut driver = Driver {
+    let driver = Driver {
         links,
         handled_at: clock.now().mono,
         gathering_since: None,
@@ -199,17 +198,22 @@ pub(crate) fn start(
         users_current_until: Arc::clone(&handle.shared.users_current_until),
         phase: Phase::Serving,
     };
-
-    let (report_end, ended) = oneshot::channel();
-    tokio::spawn(async move {
-        let meter = Arc::clone(&driver.meter);
-        let ending = meter.count_busy_time(driver.run()).await;
-        let _ = report_end.send(ending);
-    });
-    Ok((handle, ended))
+    Ok((handle, driver))
 }
 
 impl Driver {
+    /// Runs the driver on the caller's runtime. The receiver gets the reason why it ended, and closes without one only
+    /// if the driver panicked.
+    pub(crate) fn start(mut self) -> oneshot::Receiver<Ending> {
+        let (report_end, ended) = oneshot::channel();
+        tokio::spawn(async move {
+            let meter = Arc::clone(&self.meter);
+            let ending = meter.count_busy_time(self.run()).await;
+            let _ = report_end.send(ending);
+        });
+        ended
+    }
+
     // The turns.
 
     async fn run(&mut self) -> Ending {
