@@ -7,6 +7,7 @@ mod in_rust;
 mod keyspaces;
 mod leases;
 pub(crate) mod other_services;
+mod plain_text;
 mod programs;
 mod results;
 mod sessions;
@@ -65,6 +66,7 @@ scenarios! {
     failures::a_lost_response_is_unknown_and_the_write_is_not_repeated,
     failures::a_strong_update_takes_effect_once_although_responses_are_lost,
     failures::tls_and_tokens_are_checked,
+    plain_text::a_token_travels_in_plain_text_only_if_the_address_says_so,
     sessions::short_lived_clients_do_not_use_up_the_sessions,
 }
 

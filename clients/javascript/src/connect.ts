@@ -4,14 +4,18 @@ import { Client, type ClientOptions } from './client.js';
 import type { Clock } from './endpoint.js';
 import { Invalid } from './errors.js';
 import { Nodes } from './nodes.js';
+import { OwnCluster } from './own-cluster.js';
 import { SocketEndpoint, type Socket } from './socket.js';
 
 export interface ConnectOptions extends ClientOptions {
-  /** The token of a user. Each request carries it, and no address does. */
+  /** The token of a user. It goes to another machine only with `ca`, or if the address has `wss://` or `ws://`. */
   token?: string;
-  /** Only in Node.js: the PEM certificates to trust, instead of the public authorities. */
+  /** Only in Node.js: the PEM certificates to trust, instead of the public authorities. It turns on TLS. */
   ca?: string;
 }
+
+/** The hosts that mean this machine, as `URL` writes them. Names are not resolved, because the answer could change. */
+const THIS_MACHINE = /^(localhost|127(\.\d+){3}|0\.0\.0\.0|\[::1?\])$/;
 
 const REAL_CLOCK: Clock = {
   now: () => performance.now(),
@@ -39,22 +43,33 @@ export function connectWith(
 
   // A token that was read from a file ends with a line break.
   const token = options.token?.trim() || undefined;
-  const endpoints = listed.map(originOf).map((origin) => {
-    return new SocketEndpoint(origin, () => openSocket(`${origin}/v1/socket`), token);
+  const origins = listed.map((address) => originOf(address, { token, ca: options.ca }));
+  const cluster = new OwnCluster(origins);
+  const endpoints = origins.map((origin) => {
+    return new SocketEndpoint(origin, () => openSocket(`${origin}/v1/socket`), token, cluster);
   });
-  return new Client(new Nodes(endpoints, REAL_CLOCK, options.timeoutMs));
+  return new Client(new Nodes(endpoints, REAL_CLOCK, options.timeoutMs, cluster));
 }
 
 /** Takes `HOST:PORT`, or a URL with `ws`, `wss`, `http` or `https`. Returns a URL with one of the first two. */
-function originOf(address: string): string {
+function originOf(address: string, { token, ca }: ConnectOptions): string {
   const text = String(address).trim();
   const isHostAndPort = /^[^/]+:\d+$/.test(text);
   const withScheme = isHostAndPort ? `ws://${text}` : text.replace(/^http/, 'ws');
 
   // The only path that an address may have is that of the socket.
   const hasValidForm = /^wss?:\/\/[^/?#@]+(\/|\/v1\/socket)?$/.test(withScheme);
-  if (hasValidForm && URL.canParse(withScheme)) {
-    return new URL(withScheme).origin;
+  if (!hasValidForm || !URL.canParse(withScheme)) {
+    throw new Invalid(`"${address}" is not a valid address; write one such as ws://127.0.0.1:7101`, 'usage');
   }
-  throw new Invalid(`"${address}" is not a valid address; write one such as ws://127.0.0.1:7101`, 'usage');
+
+  const url = new URL(withScheme);
+  if (!isHostAndPort || THIS_MACHINE.test(url.hostname)) return url.origin;
+
+  // The address leaves open whether the way to another machine is encrypted.
+  if (ca !== undefined) return new URL(`wss://${text}`).origin;
+  if (token === undefined) return url.origin;
+
+  const advice = `Write wss://${text}, or ws://${text} if you trust the network`;
+  throw new Invalid(`the token would travel in plain text to ${text}; nothing was sent. ${advice}`, 'usage');
 }

@@ -14,8 +14,8 @@ export interface Call {
   lifetimeMs?: number;
   lease?: string;
   context?: string;
-  /** The revision that the key must have. */
-  condition?: number | 'absent';
+  /** The revision that the key must have. A `bigint` stands only for one that a number cannot hold. */
+  condition?: number | bigint | 'absent';
   /** The session of a write, and its number in that session. All earlier writes count as acknowledged. */
   session?: { token: string; seq: number };
   /** Where a scan or a watch continues, percent-encoded. */

@@ -86,8 +86,8 @@ const CODES = new Map<typeof KvError, string>([
   ],
   [
     Unavailable,
-    `no_quorum no_leader dependencies_missing moving not_member catching_up node_stopped node_unreachable
-     data_unreadable busy too_many_watches bad_peer body_timeout timeout interrupted`,
+    `no_quorum no_leader dependencies_missing moving not_member other_cluster catching_up node_stopped
+     node_unreachable data_unreadable busy too_many_watches bad_peer body_timeout timeout interrupted`,
   ],
   [Compacted, 'compacted'],
   [DiskFull, 'disk_full'],

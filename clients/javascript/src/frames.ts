@@ -151,19 +151,20 @@ function recordOf(call: Call, frame: AnswerFrame): RecordJson {
   if (frame.status !== OK) return { key };
 
   const headers = frame.headers ?? {};
-  const numberIn = (name: string) => {
-    if (!(name in headers)) return undefined;
+  const numberIn = (name: string) => (name in headers ? Number(headers[name]) : undefined);
 
-    // An `etag` has quotes around its number.
-    return Number(headers[name]!.replaceAll('"', ''));
-  };
+  // An `etag` has quotes around its number.
+  const digits = headers['etag']?.replaceAll('"', '');
+  const revision = digits === undefined ? undefined : Number(digits);
+  const isRounded = digits !== undefined && !Number.isSafeInteger(revision);
 
   return {
     key,
     value_base64: frame.body_base64 ?? toBase64(bytesOf(frame.body ?? '', 'the body')),
     ttl_ms: numberIn('kv-ttl'),
     concurrent_delete: 'kv-concurrent-delete' in headers,
-    revision: numberIn('etag'),
+    revision,
+    largeRevision: isRounded ? BigInt(digits) : undefined,
     created: numberIn('kv-created'),
     version: numberIn('kv-version'),
     lease: headers['kv-lease'],

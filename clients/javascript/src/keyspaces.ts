@@ -265,7 +265,7 @@ export class Strong {
     // A lease is a lifetime that several keys share. A put that does not name the lease would detach the key from it.
     if (call.verb === 'put' && call.lifetimeMs === undefined) call.lease = read.lease;
 
-    await this.#sessions.write({ ...call, condition: read.revision ?? 'absent' });
+    await this.#sessions.write({ ...call, condition: read.unchanged });
   }
 }
 

@@ -12,6 +12,7 @@ import { describe } from './arguments.js';
 import type { Call, Clock, Endpoint, Reply, Report } from './endpoint.js';
 import { Compacted, Invalid, KvError, Unavailable, clientClosed } from './errors.js';
 import { Exchange, HEALTH_WAIT_MS, checkHealth } from './exchange.js';
+import type { OwnCluster } from './own-cluster.js';
 
 /** The most bytes of key and context. Nodes refuse far longer ones, and may close the connection without a reason. */
 const HEAD_BYTES_MAX = 40 << 10;
@@ -37,13 +38,15 @@ export class Nodes {
   /** For how long a call tries again while the cluster is unavailable. */
   readonly timeoutMs: number;
   readonly #endpoints: Endpoint[];
+  /** Absent for simulated nodes, whose client reaches no other cluster. */
+  readonly #cluster: OwnCluster | undefined;
   /** The index of the node to try first. */
   #preferred = 0;
   /** Whether the preferred node has served the last request, and so needs no health check. */
   #isPreferredHealthy = false;
   #isClosed = false;
 
-  constructor(endpoints: Endpoint[], clock: Clock, timeoutMs = DEFAULT_TIMEOUT_MS) {
+  constructor(endpoints: Endpoint[], clock: Clock, timeoutMs = DEFAULT_TIMEOUT_MS, cluster?: OwnCluster) {
     if (endpoints.length === 0) throw new Invalid('a client needs at least one node', 'usage');
 
     const isTimeoutValid = typeof timeoutMs === 'number' && timeoutMs >= 0 && timeoutMs < TIMEOUT_LIMIT_MS;
@@ -53,6 +56,7 @@ export class Nodes {
     }
 
     this.#endpoints = endpoints;
+    this.#cluster = cluster;
     this.clock = clock;
     this.timeoutMs = timeoutMs;
   }
@@ -70,7 +74,7 @@ export class Nodes {
   callOnce(call: Call): Promise<Reply> {
     // A node gets only a part of the timeout, so that there is time left for others.
     const waitMs = Math.max(this.timeoutMs / 3, HEALTH_WAIT_MS);
-    return this.#tryEach(call, (exchange) => exchange.reply(waitMs));
+    return this.#tryNodes(call, (exchange) => exchange.reply(waitMs));
   }
 
   /**
@@ -78,7 +82,7 @@ export class Nodes {
    * not return to the same node when it reconnects.
    */
   async stream(call: Call): Promise<Stream> {
-    const stream = await this.#tryEach(call, async (exchange) => {
+    const stream = await this.#tryNodes(call, async (exchange) => {
       const first = await exchange.report();
       return { exchange, first };
     });
@@ -111,6 +115,20 @@ export class Nodes {
 
   checkOpen(): void {
     if (this.#isClosed) throw clientClosed();
+  }
+
+  /** Makes a round over the nodes, and a second one if the first shows that another cluster has replaced the own. */
+  async #tryNodes<T>(call: Call, awaitResult: (exchange: Exchange) => Promise<T>): Promise<T> {
+    const before = this.#cluster?.id;
+    try {
+      return await this.#tryEach(call, awaitResult);
+    } catch (error) {
+      if (!(error instanceof Unavailable) || before === undefined) throw error;
+
+      this.#cluster?.followReplacement();
+      if (this.#cluster?.id === before) throw error;
+    }
+    return this.#tryEach(call, awaitResult);
   }
 
   /** Returns the first success. Throws at once after a failure that forbids trying another node. */

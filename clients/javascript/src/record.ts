@@ -13,6 +13,8 @@ export interface RecordJson extends ValueJson {
   siblings?: ValueJson[];
   concurrent_delete?: boolean;
   revision?: number;
+  /** After a get: the revision, if it is too large for a number. */
+  largeRevision?: bigint;
   created?: number;
   version?: number;
   lease?: string;
@@ -89,6 +91,15 @@ export class KvRecord {
   /** In `strong`: the revision of the last write. */
   get revision(): number | undefined {
     return this.#json.revision;
+  }
+
+  /**
+   * The condition that the key is still as a get has found it. A rounded revision could be that of a later write.
+   *
+   * @internal
+   */
+  get unchanged(): number | bigint | 'absent' {
+    return this.#json.largeRevision ?? this.#json.revision ?? 'absent';
   }
 
   /** In `strong`: the revision that created the key. */

@@ -5,9 +5,10 @@
  * node's frames find their way back to its listener. When the socket fails, each open call learns whether it is
  * `unsent`, and so safe to repeat, or `lost`, which means that the node may have carried it out.
  */
-import type { Call, Endpoint, Message } from './endpoint.js';
+import { isWrite, type Call, type Endpoint, type Message } from './endpoint.js';
 import { Denied, Unavailable, type KvError } from './errors.js';
 import { messageOf, requestOf, type AnswerFrame } from './frames.js';
+import { CLUSTER_HEADER, type OwnCluster } from './own-cluster.js';
 
 /** An error of Node.js, whose code names the cause. */
 type SocketError = Error & { code?: string };
@@ -38,10 +39,14 @@ const UNTRUSTED = /CERT|SIGNATURE|^ERR_SSL|^EPROTO$/;
  */
 const HANDSHAKE_WAIT_MS = 8_000;
 
+/** The status with which a node refuses a request for another cluster. */
+const MISDIRECTED = 421;
+
 export class SocketEndpoint implements Endpoint {
   readonly name: string;
   readonly #openSocket: () => Socket;
   readonly #token: string | undefined;
+  readonly #cluster: OwnCluster;
   #socket: Socket | undefined;
   /** While the socket is opening, no call has been sent. Afterwards, all have. */
   #isOpen = false;
@@ -50,10 +55,11 @@ export class SocketEndpoint implements Endpoint {
   readonly #calls = new Map<number, OpenCall>();
   #lastId = 0;
 
-  constructor(name: string, openSocket: () => Socket, token: string | undefined) {
+  constructor(name: string, openSocket: () => Socket, token: string | undefined, cluster: OwnCluster) {
     this.name = name;
     this.#openSocket = openSocket;
     this.#token = token;
+    this.#cluster = cluster;
   }
 
   /** Sends a call now, or as soon as the socket has opened. Returns a function that cancels the call. */
@@ -97,6 +103,7 @@ export class SocketEndpoint implements Endpoint {
   #transmit(id: number, call: Call): void {
     const request = requestOf(call);
     if (this.#token !== undefined) request.headers['authorization'] = `Bearer ${this.#token}`;
+    if (this.#cluster.id !== undefined) request.headers[CLUSTER_HEADER] = this.#cluster.id;
     this.#socket!.send(JSON.stringify({ id, ...request }));
   }
 
@@ -113,12 +120,34 @@ export class SocketEndpoint implements Endpoint {
       return;
     }
 
-    // The call may have been cancelled, or the frame only says that a watch has begun.
-    if (open === undefined || message === undefined) return;
+    // The call may have been cancelled.
+    if (open === undefined) return;
+
+    // Only the first frame of an answer has a status and headers.
+    if (frame.status !== undefined && !this.#cluster.note(this.name, frame.headers?.[CLUSTER_HEADER])) {
+      this.#cancel(frame.id);
+      open.listener(this.#fromOtherCluster(open.call, frame));
+      return;
+    }
+
+    // The frame may only say that a watch has begun.
+    if (message === undefined) return;
 
     // Only the events of a watch leave a call open. Any other message is its last.
     if (message.kind !== 'event') this.#calls.delete(frame.id);
     open.listener(message);
+  }
+
+  /** What became of a call that a node of another cluster has answered. */
+  #fromOtherCluster(call: Call, frame: AnswerFrame): Message {
+    const named = frame.headers?.[CLUSTER_HEADER];
+    const problem = `${this.name} belongs to cluster ${named}, but this client uses cluster ${this.#cluster.id}`;
+
+    // The node had no reason to refuse a request that left before the client knew its cluster.
+    if (isWrite(call) && frame.status !== MISDIRECTED) return { kind: 'lost', reason: problem };
+
+    const error = `${problem}; nothing was changed. Use the addresses of one cluster only`;
+    return { kind: 'failure', error, code: 'other_cluster', outcome: 'unchanged' };
   }
 
   /** Forgets a call, and stops it at the node if it is a watch. Returns whether the call was sent. */
@@ -139,6 +168,7 @@ export class SocketEndpoint implements Endpoint {
     const message: Message = this.#isOpen ? { kind: 'lost', reason } : { kind: 'unsent', error: unsent };
     const calls = [...this.#calls.values()];
     this.#calls.clear();
+    this.#cluster.note(this.name, undefined);
     clearTimeout(this.#handshakeTimer);
     this.#socket = undefined;
     this.#isOpen = false;
@@ -168,7 +198,7 @@ export class SocketEndpoint implements Endpoint {
     }
 
     if (UNTRUSTED.test(cause.code ?? '')) {
-      const advice = 'Give the certificate of its authority as `ca`, or use ws:// if the node has no TLS';
+      const advice = 'Give the certificate of its authority as `ca`, or write ws:// if the node has no TLS';
       const problem = `no trusted connection to ${this.name}: ${cause.message}; nothing was sent`;
       return new Denied(`${problem}. ${advice}`, 'untrusted');
     }

@@ -86,6 +86,28 @@ test('a watch drops current values that are cut off, and resumes after its last 
   assert.equal(node.requests.at(-1).path, '/v1/strong/watch?prefix=&after=3');
 });
 
+test('an update names the exact revision that it has read, however large', async (t) => {
+  for (const revision of [7n, 2n ** 53n - 1n, 2n ** 53n + 1n, 2n ** 53n + 3n, 2n ** 63n - 1n]) {
+    const node = await scriptedNode(t, (request, send) => {
+      const json = { session: '1', idle_ms: 600_000, revision: 1 };
+      send(request.method === 'GET' ? { status: 200, headers: { etag: `"${revision}"` } } : { status: 200, json });
+    });
+
+    await node.client.strong().update('key', () => 'new');
+    assert.equal(node.requests.at(-1).headers['if-match'], `"${revision}"`);
+  }
+});
+
+test('a write that another cluster has carried out is not reported as done', async (t) => {
+  const node = await scriptedNode(t, (request, send) => {
+    send({ status: 200, headers: { 'kv-cluster': request.body }, json: {} });
+  });
+
+  const eventual = node.client.eventual();
+  const [first, second] = await Promise.allSettled([eventual.put('a', 'x'), eventual.put('a', 'y')]);
+  assert.deepEqual([first.status, second.reason.name], ['fulfilled', 'Unknown']);
+});
+
 test('an invalid address is refused', async () => {
   for (const address of ['', 'host', 'ftp://host:1', 'ws://user:token@host:1', 'ws://host:1/?token=1', 'host:70000']) {
     await assert.rejects(connect(address), { name: 'Invalid', message: /not a valid address/ }, address);
