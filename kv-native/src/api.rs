@@ -32,7 +32,7 @@ use http::app::App;
 use http::error::Failure;
 use http::grpc::is_grpc;
 use http::origin_guard::Guarded;
-use http::{cross_origin, headers, names, origin_guard, own_cluster};
+use http::{cross_origin, headers, names, origin_guard, own_cluster, server_list};
 
 /// Builds the handler that answers all HTTP requests to a node. `page` has the files of the web page.
 pub(crate) fn handler(app: App, page: &http::page_files::PageFiles) -> Handler {
@@ -96,6 +96,7 @@ async fn check_all(
     mut request: Request,
 ) -> Response {
     let program = &*program;
+    let node = node.as_deref();
     let peer = &peer;
     let is_head = request.method() == Method::HEAD;
     let dialect = &Dialect::of(&request);
@@ -103,20 +104,27 @@ async fn check_all(
     // A node that has no cluster yet may get one while `authorize` waits. Its name is then found, and checked, later.
     let cluster = &OnceLock::new();
     let check_cluster = |request: &Request| {
-        let Some(node) = &node else { return Ok(()) };
+        let Some(node) = node else { return Ok(()) };
         let name = own_cluster::name_for(&node.service, request);
         own_cluster::check(name.map(|name| cluster.get_or_init(|| name)), request)
     };
-    let has_cluster = node.as_ref().is_some_and(|node| node.service.status().layout.is_some());
+    let has_cluster = node.is_some_and(|node| node.service.status().layout.is_some());
 
     // These closures run only once the request is admitted, and each calls the one defined before it: `serve` checks
     // the standard headers, `authorize` checks the token, and `route` calls the router.
     let route = move |mut request: Request| {
         if !has_cluster && let Err(failure) = check_cluster(&request) {
-            return std::future::ready(Response::from(failure)).left_future();
+            return std::future::ready(Response::from(failure)).boxed().left_future();
         }
         request.extensions_mut().insert(ConnectInfo(peer.clone()));
-        router.call(request).map(|Ok(response)| response).right_future()
+
+        let mut call = move |request: Request| router.call(request).map(|Ok(response)| response);
+        if let Some(node) = node
+            && let Some(tag) = request.headers_mut().remove(names::SERVER_LIST)
+        {
+            return server_list::serve(&node.service, tag, request, call).boxed().left_future();
+        }
+        call(request).right_future()
     };
     let authorize = |request| program.authorize(peer, request, route);
     let serve =

@@ -9,27 +9,32 @@
 //! | members of a cluster | on its owners, as the cluster's ring says | another owner serves its keys |
 //! | nodes that form no cluster | on one node, its *home*, chosen by consistent hashing | its keys are unavailable |
 //!
-//! A proxy keeps no state that matters, so several can run side by side, and any of them may die.
-//!
-//! Left out: TLS to the servers. They must accept plain HTTP from the proxy.
+//! A proxy keeps no state that matters, so several can run side by side, and any of them may die. Standalone nodes
+//! remember the list by which their keys are placed ([`server_list`]).
 
 mod batches;
+mod channel;
 mod key_migration;
 mod listing;
+mod own_calls;
 mod placement;
 mod pool;
 mod remote;
 mod ring_discovery;
 mod routes;
 mod server;
+mod server_list;
+mod standalone;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, HeaderValue};
+use kv_client::http::Address;
 use kv_core::model::error::Code;
 use tokio::sync::watch;
+use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use crate::api::http::error::Failure;
@@ -37,6 +42,7 @@ use crate::api::http::names::{PROXY, REMOTE};
 use crate::server::connections::{Connections, Handler};
 use crate::server::log::AuditLog;
 use crate::server::secure::Security;
+pub(crate) use channel::{Channels, exposure};
 use placement::Placement;
 use server::Server;
 
@@ -46,34 +52,66 @@ const START_WAIT: Duration = Duration::from_secs(2);
 /// The value of the proxy's header for a client on the same machine.
 const LOCAL: &str = "1";
 
-/// Starts the task that regularly asks the `servers` where keys are, and returns the handler of the proxy's requests.
+/// The servers on the command line, and how to reach them. No server occurs twice.
+pub(crate) struct Servers {
+    /// Sorted by their normalized addresses.
+    pub(crate) listed: Vec<Address>,
+    pub(crate) drained: Vec<Address>,
+    /// The normalized addresses of the standalone servers whose keys are given up.
+    pub(crate) abandoned: Vec<String>,
+    pub(crate) channels: Channels,
+}
+
+/// A proxy that has started.
+pub(crate) struct Running {
+    pub(crate) handler: Handler,
+    /// Ends only if the proxy refuses to work with its servers, and then says why.
+    pub(crate) refusal: JoinHandle<String>,
+}
+
+/// Starts the task that regularly asks the `servers` where keys are.
 ///
 /// `authorization` is the token for the proxy's own requests. `hosts` are the names by which browsers reach the proxy.
 pub(crate) fn start(
-    servers: Vec<String>,
+    servers: Servers,
     serves_other_machines: bool,
     authorization: Option<HeaderValue>,
     hosts: Vec<String>,
     connections: Arc<Connections>,
     security: Arc<Security>,
     audit_log: Arc<AuditLog>,
-) -> Handler {
+) -> Running {
     let is_unprotected = serves_other_machines && authorization.is_none();
     let mut headers = proxy_header(serves_other_machines);
     headers.extend(authorization.map(|value| (AUTHORIZATION, value)));
 
-    let servers = servers.into_iter().map(|address| Arc::new(Server::new(address))).collect();
+    let Servers { listed, drained, abandoned, channels } = servers;
+    let server_at =
+        |address: &Address| Arc::new(Server::new(address.to_string(), channels.to_listed(address)));
+    let servers = listed.iter().map(server_at).collect();
+    let drained = drained.iter().map(server_at).collect();
+
     let message = "no server has answered yet; nothing was changed. Try again shortly";
     let no_answer_yet = Failure::new(Code::NodeUnreachable, message);
     let placement = watch::Sender::new(Arc::new(Placement::Unknown(no_answer_yet)));
-    let proxy =
-        Arc::new(Proxy { headers, servers, placement, connections, security, audit_log, hosts });
+    let proxy = Arc::new(Proxy {
+        headers,
+        servers,
+        drained,
+        abandoned,
+        channels,
+        placement,
+        connections,
+        security,
+        audit_log,
+        hosts,
+    });
 
-    tokio::spawn(Arc::clone(&proxy).follow_servers());
+    let refusal = tokio::spawn(Arc::clone(&proxy).follow_servers());
     if is_unprotected {
         tokio::spawn(warn_if_no_token_needed(proxy.placement.subscribe()));
     }
-    routes::handler(proxy)
+    Running { handler: routes::handler(proxy), refusal }
 }
 
 /// The header that marks a request as coming from a proxy, and says whether the client is on another machine.
@@ -99,8 +137,13 @@ async fn warn_if_no_token_needed(mut placement: watch::Receiver<Arc<Placement>>)
 struct Proxy {
     /// The headers of the proxy's own requests.
     headers: HeaderMap,
-    /// The servers that the user has named.
+    /// The servers that the user has listed.
     servers: Vec<Arc<Server>>,
+    /// The standalone servers whose keys are to move to those.
+    drained: Vec<Arc<Server>>,
+    /// See [`Servers::abandoned`].
+    abandoned: Vec<String>,
+    channels: Channels,
     placement: watch::Sender<Arc<Placement>>,
     connections: Arc<Connections>,
     security: Arc<Security>,

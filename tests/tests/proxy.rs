@@ -1,15 +1,16 @@
 //! Many typed keys in one request: through a proxy in front of a cluster, through one in front of servers
 //! that form no cluster, and through a node.
 
+mod channels;
+mod standalone;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::ops::ControlFlow;
-use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use kv_native::local::relay::{self, Link, Side};
+use kv_native::local::relay::{self, Link};
 use kv_tests::{
     Answer, Cluster, NodeProcess, call_within, eventually, free_port, kv, wait_for_text,
 };
@@ -57,6 +58,16 @@ fn all(from: &NodeProcess) -> BTreeMap<String, Value> {
 /// The keys that a server stores.
 fn stored(server: &NodeProcess) -> BTreeSet<String> {
     all(server).into_keys().collect()
+}
+
+/// Writes values to a key, none of which has seen another.
+fn put_siblings(node: &NodeProcess, key: &str, values: &[&str]) {
+    let path = format!("/v1/eventual/keys/{key}");
+    let read = node.get(&path);
+    for value in values {
+        node.call("PUT", &path, &[("KV-Context", read.header("kv-context"))], value.as_bytes())
+            .expect(200);
+    }
 }
 
 /// Starts a proxy in front of these servers.
@@ -113,54 +124,6 @@ fn only_the_keys_of_a_dead_server_fail_until_it_returns() {
     for (key, value) in values {
         assert_eq!(value, if shares[1].contains(&key) { "old" } else { "new" }, "{key}");
     }
-}
-
-#[test]
-#[ignore = "slow"]
-fn keys_move_to_a_new_server_when_they_are_read() {
-    let cluster = Cluster::start_separately(3);
-    let keys = keys(600);
-    set(&proxy(&cluster, &[0, 1]), &keys, "old").expect(200);
-    assert!(stored(&cluster.nodes[2]).is_empty());
-
-    let proxy = proxy(&cluster, &[0, 1, 2]);
-    set(&proxy, &keys[..100], "new").expect(200);
-    let expected =
-        |key: &str| if keys[..100].iter().any(|changed| changed == key) { "new" } else { "old" };
-    let listed = all(&proxy);
-    let (status, read) = ask(&proxy, "/fetch", &keys);
-    assert_eq!((status, read.len()), (200, 600));
-    assert_eq!(listed, read, "keys that have not moved yet are listed, too");
-    for (key, value) in &read {
-        assert_eq!(value, expected(key), "{key}");
-    }
-
-    // Two servers have given a third of their keys to the new one.
-    let moved = stored(&cluster.nodes[2]);
-    assert!((140..260).contains(&moved.len()), "{}", moved.len());
-    for old in &cluster.nodes[..2] {
-        assert!(moved.is_disjoint(&stored(old)), "{} has kept old copies", old.name);
-    }
-    assert_eq!(ask(&proxy, "/fetch", &keys), (200, read));
-    let absent = ask(&proxy, "/query", &["nothing".to_owned()]);
-    assert_eq!(absent, (200, [("nothing".to_owned(), json!(false))].into()));
-}
-
-#[test]
-fn a_key_on_several_former_homes_is_listed_once_and_is_unknown_while_they_are_down() {
-    let mut cluster = Cluster::start_separately(3);
-    let keys = keys(100);
-    for server in &cluster.nodes[..2] {
-        set(server, &keys, &server.name).expect(200);
-    }
-    let proxy = proxy(&cluster, &[0, 1, 2]);
-    let listed = proxy.get("/fetch").expect(200).json();
-    assert_eq!(listed.as_array().map(Vec::len), Some(100));
-
-    cluster.nodes[..2].iter_mut().for_each(NodeProcess::kill);
-    let (status, values) = ask(&proxy, "/fetch", &keys);
-    assert!(status == 206 || status == 503, "{status}");
-    assert!(values.values().all(Value::is_null), "{values:?}");
 }
 
 #[test]
@@ -242,7 +205,18 @@ fn nodes_and_proxies_give_the_same_answers_to_invalid_lists() {
         let form = [("content-type", "application/x-www-form-urlencoded")];
         let answer = to.call("PUT", "/set", &form, pairs.to_string().as_bytes());
         let answer = answer.expect(206);
-        assert_eq!(answer.json(), json!([{ "keys_added": 3, "keys_failed": [unknown, wrong] }]));
+        let reason = |key: &Value, error: &str| json!({ "error": error, "code": "invalid_request", "keys": [key] });
+        let reasons = [
+            reason(
+                &unknown,
+                "there is no encoding \"base64\"; the encodings are string and binary",
+            ),
+            reason(&wrong, "binary data may contain only the digits 0 and 1"),
+        ];
+        assert_eq!(
+            answer.json(),
+            json!([{ "keys_added": 3, "keys_failed": [unknown, wrong], "reasons": reasons }])
+        );
         assert!(answer.header("kv-error").contains("base64"), "{answer:?}");
 
         let absent = string("absent");
@@ -262,7 +236,8 @@ fn nodes_and_proxies_give_the_same_answers_to_invalid_lists() {
         assert!(to.delete("/set").expect(405).header("allow").contains("PUT"));
     }
     let unknown = proxy.get("/nowhere").expect(501).json();
-    assert_eq!(unknown, json!({ "errors": [{ "error": "invalid_api_key" }] }));
+    assert_eq!(unknown["errors"], json!([{ "error": "invalid_api_key" }]));
+    assert!(unknown["message"].as_str().unwrap().contains("no path /nowhere"), "{unknown}");
 }
 
 #[test]
@@ -344,46 +319,6 @@ fn other_programs_are_not_taken_for_servers() {
     }
 }
 
-#[test]
-#[ignore = "depends on real time limits"]
-fn a_move_does_not_hide_a_newer_value_if_its_proxy_dies() {
-    let cluster = Cluster::start_separately(2);
-    let old = &cluster.nodes[0];
-    let home = &cluster.nodes[1];
-    // The proxy reaches the home through a relay, which holds back the write of a move.
-    let (hold, held) = mpsc::channel();
-    let filter = move |side, chunk: &mut Vec<u8>| {
-        if side == Side::Client && chunk.starts_with(b"PUT /v1/") {
-            hold.send(std::mem::take(chunk)).unwrap();
-        }
-        ControlFlow::Continue(())
-    };
-    let relay = relay::start(&home.address, Link::default(), filter).unwrap();
-    let mut proxy = NodeProcess::proxy(cluster.folder.path(), &[&old.address, &relay]);
-    proxy.start().wait_healthy();
-    let moves =
-        |key: &String| proxy.get(&format!("/locate?key={key}")).json()["servers"][0] == *relay;
-    let key = [keys(100).into_iter().find(moves).unwrap()];
-    set(old, &key, "old").expect(200);
-
-    let mut client = TcpStream::connect(&proxy.address).unwrap();
-    let list = json!([string(&key[0])]).to_string();
-    let head = "POST /fetch HTTP/1.1\r\nhost: localhost\r\ncontent-length";
-    write!(client, "{head}: {}\r\n\r\n{list}", list.len()).unwrap();
-    let write = held.recv_timeout(Duration::from_secs(60)).unwrap();
-    set(home, &key, "new").expect(200);
-    proxy.kill();
-
-    // The write of the move arrives after the newer one.
-    let mut late = TcpStream::connect(&home.address).unwrap();
-    let mut status = [0; 12];
-    late.write_all(&write).unwrap();
-    late.read_exact(&mut status).unwrap();
-    assert_eq!(&status, b"HTTP/1.1 409");
-    proxy.start().wait_healthy();
-    assert_eq!(ask(&proxy, "/fetch", &key).1[&key[0]], "new");
-}
-
 /// Handles each connection to a new address in a thread of its own. Returns the address.
 fn serve(handle: impl Fn(TcpStream) -> io::Result<()> + Clone + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -398,13 +333,54 @@ fn serve(handle: impl Fn(TcpStream) -> io::Result<()> + Clone + Send + 'static) 
 }
 
 #[test]
-fn a_listing_shows_the_newest_sibling() {
+fn items_and_pairs_show_all_siblings() {
     let cluster = Cluster::start(1);
     let node = &cluster.nodes[0];
-    let path = "/v1/eventual/keys/key0";
-    let nothing = node.get(path).header("kv-context").to_owned();
-    for value in ["old", "new"] {
-        node.call("PUT", path, &[("KV-Context", &nothing)], value.as_bytes()).expect(200);
+    let proxy = proxy(&cluster, &[0]);
+    put_siblings(node, "cart", &["milk", "eggs"]);
+    assert_eq!(
+        node.get("/items/cart").json(),
+        json!({ "value": "eggs", "siblings": ["eggs", "milk"] })
+    );
+
+    let list = json!([string("cart")]).to_string();
+    let siblings = [string("eggs"), string("milk")];
+    let rows = json!([{ "key": string("cart"), "value": string("eggs"), "siblings": siblings }]);
+    for from in [node, &proxy] {
+        assert_eq!(from.post("/fetch", list.as_bytes()).json(), rows);
+        assert_eq!(from.get("/fetch").json(), rows);
+        assert_eq!(
+            from.post("/query", list.as_bytes()).json(),
+            json!([{ "key": string("cart"), "value": true }])
+        );
     }
-    assert_eq!(all(&proxy(&cluster, &[0]))["key0"], "new");
+
+    // A listing can be stored as it is.
+    proxy.put("/set", rows.to_string().as_bytes()).expect(200);
+    assert_eq!(node.get("/items/cart").json(), json!({ "value": "eggs" }));
+    assert_eq!(
+        proxy.get("/fetch").json(),
+        json!([{ "key": string("cart"), "value": string("eggs") }])
+    );
+}
+
+#[test]
+#[ignore = "slow"]
+fn each_key_that_is_not_stored_has_its_reason() {
+    let cluster = Cluster::start_separately(1);
+    let node = &cluster.nodes[0];
+    node.configure(&json!({ "value_bytes_max": 1_024 }));
+    let pair = |key: &str, value: &str| json!({ "key": string(key), "value": string(value) });
+    let large = "v".repeat(2_000);
+    let pairs = json!([pair("", "v"), pair("a", &large), pair("b", &large), pair("c", "v")]);
+
+    for to in [node, &proxy(&cluster, &[0])] {
+        let outcome = to.put("/set", pairs.to_string().as_bytes()).expect(206).json();
+        let reasons = outcome[0]["reasons"].as_array().unwrap();
+        let found = Value::from_iter(reasons.iter().map(|one| json!([one["code"], one["keys"]])));
+        let expected =
+            json!([["invalid_key", [string("")]], ["value_too_large", [string("a"), string("b")]]]);
+        assert_eq!(found, expected);
+        assert!(reasons[1]["error"].as_str().unwrap().contains("value_bytes_max"), "{outcome}");
+    }
 }

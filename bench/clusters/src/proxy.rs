@@ -126,9 +126,6 @@ async fn added_latency(proxy: &Connector, nodes: &Cluster, alone: Load) -> Resul
     let processes = nodes.processes();
     let to_nodes = Connector::Pairs { addresses: nodes.addresses.clone(), keys_per_request: 1 };
     let direct = load::measure(&to_nodes, &processes, alone).await?;
-
-    // The first write of each key through the proxy removes the other copies. That is slow, so it is not measured.
-    load::fill(proxy, alone.data).await?;
     let through = load::measure(proxy, &processes, alone).await?;
 
     anyhow::ensure!(direct.failed + through.failed == 0.0, "requests of a single client failed");

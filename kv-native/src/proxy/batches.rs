@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use super::placement::Placement;
 use super::remote::RemotePairs;
 use super::server::{Answer, Load, Server};
-use crate::api::compat::pairs::{Element, Encoding, Found, Pair, Wanted, json};
+use crate::api::compat::pairs::{Element, Encoding, Found, Pair, Reason, Values, Wanted, json};
 use crate::api::http::Failure;
 
 /// For how long failed keys are sent to other servers. It counts from the end of the first attempt, because a
@@ -54,8 +54,8 @@ impl Item for Pair {
     }
 
     fn may_repeat(failure: &Failure) -> bool {
-        // "Unknown" means that the write may have taken effect. A client's error would be the same on every server.
-        !failure.is_unknown() && !failure.status().is_client_error()
+        // "Unknown" means that the write may have taken effect.
+        !failure.is_unknown() && !is_same_everywhere(failure)
     }
 
     fn parse(answer: &Answer, _: Wanted) -> Option<Found> {
@@ -65,6 +65,8 @@ impl Item for Pair {
             keys_failed: Vec<Element>,
             #[serde(default)]
             keys_unknown: Vec<Element>,
+            #[serde(default)]
+            reasons: Vec<Reason>,
         }
 
         let [stored]: [Stored; 1] = serde_json::from_slice(&answer.body).ok()?;
@@ -73,9 +75,16 @@ impl Item for Pair {
         let failed = stored.keys_failed.into_iter().map(|key| (key, Err(failure.clone())));
         let mut found: Found = failed.collect();
 
-        // A key in `keys_unknown` may have been stored. If it is in both lists, this entry replaces the one above.
-        let unknown = failure.unknown();
-        found.extend(stored.keys_unknown.into_iter().map(|key| (key, Err(unknown.clone()))));
+        for Reason { error, code, keys } in stored.reasons {
+            let failure = Failure::new(code, error);
+            found.extend(keys.into_iter().map(|key| (key, Err(failure.clone()))));
+        }
+
+        // A key in `keys_unknown` may have been stored.
+        for key in stored.keys_unknown {
+            let reason = found.remove(&key).and_then(Result::err);
+            found.insert(key, Err(reason.unwrap_or_else(|| failure.clone()).unknown()));
+        }
         Some(found)
     }
 }
@@ -91,7 +100,7 @@ impl Item for Element {
     }
 
     fn may_repeat(failure: &Failure) -> bool {
-        !failure.status().is_client_error()
+        !is_same_everywhere(failure)
     }
 
     fn parse(answer: &Answer, wanted: Wanted) -> Option<Found> {
@@ -103,36 +112,40 @@ impl Item for Element {
         }
 
         match wanted {
-            Wanted::Values => parse_rows(answer, |value: ValueFields| {
-                Some(Self::new(value.encoding?, value.data?))
+            Wanted::Values => parse_rows(answer, |value: ValueFields, siblings| {
+                Some(Values { newest: Self::new(value.encoding?, value.data?), siblings })
             }),
             Wanted::Presence => {
-                // An empty string stands for the value, which nobody has asked for.
-                parse_rows(answer, |is_present: bool| {
-                    is_present.then(|| Self::string(String::new()))
-                })
+                parse_rows(answer, |is_present: bool, _| is_present.then(Values::present))
             }
         }
     }
 }
 
-/// Parses the answer to a read. `value_of` returns `None` for an absent key.
+/// Whether another server would refuse a request too. A client's error is such a failure, but the channel differs.
+pub(super) fn is_same_everywhere(failure: &Failure) -> bool {
+    failure.status().is_client_error() && failure.code() != Code::InsecureConnection
+}
+
+/// Parses the answer to a read. `value_of` gets the value and the siblings of a row, and returns `None` for an absent key.
 fn parse_rows<T: DeserializeOwned>(
     answer: &Answer,
-    value_of: impl Fn(T) -> Option<Element>,
+    value_of: impl Fn(T, Vec<Element>) -> Option<Values>,
 ) -> Option<Found> {
     #[derive(Deserialize)]
     struct Row<T> {
         key: Element,
         /// `null` if the server could not read the key.
         value: Option<T>,
+        #[serde(default)]
+        siblings: Vec<Element>,
     }
 
     let rows: Vec<Row<T>> = serde_json::from_slice(&answer.body).ok()?;
     // The `?` leaves out an absent key.
-    let outcome_of = |Row { key, value }| match value {
+    let outcome_of = |Row { key, value, siblings }| match value {
         None => Some((key, Err(answer.partial_failure()))),
-        Some(value) => Some((key, Ok(value_of(value)?))),
+        Some(value) => Some((key, Ok(value_of(value, siblings)?))),
     };
     Some(rows.into_iter().filter_map(outcome_of).collect())
 }
@@ -153,19 +166,11 @@ struct Batch<I> {
 impl RemotePairs {
     /// Sends each item to one of its servers, asking all servers at the same time, and tries other servers after
     /// failures.
-    ///
-    /// `rank` matters only for servers that form no cluster. Each key then ranks the servers in its own order, and goes
-    /// only to the one with this rank. The server of rank 0 should have the key, and later ones may have an old copy.
-    pub(super) async fn send<I: Item>(
-        &self,
-        items: Vec<&I>,
-        placement: &Placement,
-        rank: usize,
-    ) -> Found {
+    pub(super) async fn send<I: Item>(&self, items: Vec<&I>, placement: &Placement) -> Found {
         let mut found = Found::new();
         let mut waiting = Vec::new();
         for item in items {
-            let untried_servers = placement.servers_of(&item.key().to_key(), rank);
+            let untried_servers = placement.servers_of(&item.key().to_key());
             if untried_servers.is_empty() {
                 found.insert(item.key().clone(), Err(no_server(placement)));
             } else {
@@ -176,7 +181,7 @@ impl RemotePairs {
         let mut deadline = None;
         while !waiting.is_empty() {
             let batches = assign_to_servers(std::mem::take(&mut waiting));
-            let sent = batches.into_iter().map(|batch| self.send_batch(batch));
+            let sent = batches.into_iter().map(|batch| self.send_batch(batch, placement));
             let answers = join_all(sent).await;
             let deadline = *deadline.get_or_insert_with(|| Instant::now() + FAILOVER_TIME);
 
@@ -210,12 +215,13 @@ impl RemotePairs {
     async fn send_batch<'a, I: Item>(
         &self,
         batch: Batch<&'a I>,
+        placement: &Placement,
     ) -> (Batch<&'a I>, Result<Found, Failure>) {
         let server = &batch.load.server;
         let body = json(&batch.items.iter().map(|waiting| waiting.item).collect::<Vec<_>>());
         let (method, path) = I::request(self.wanted);
 
-        let found = match self.call(server, method, path, body.into()).await {
+        let found = match self.call(placement, server, method, path, body.into()).await {
             Ok(answer) if answer.status.is_success() => {
                 I::parse(&answer, self.wanted).ok_or_else(|| answer.failure(server))
             }
@@ -267,6 +273,7 @@ mod tests {
     use axum::http::{HeaderMap, StatusCode};
 
     use super::*;
+    use crate::proxy::channel::Channel;
 
     fn answer(body: &'static str) -> Answer {
         Answer { status: StatusCode::OK, headers: HeaderMap::new(), body: body.into() }
@@ -289,7 +296,7 @@ mod tests {
     fn the_answer_to_a_read_has_values_absent_keys_and_unknown_ones() {
         let body = r#"[{"key":{"encoding":"string","data":"a"},"value":{"encoding":"string","data":"1"}},{"key":{"encoding":"string","data":"b"},"value":{}},{"key":{"encoding":"string","data":"c"},"value":null}]"#;
         let found = Element::parse(&answer(body), Wanted::Values).unwrap();
-        assert_eq!(found[&key("a")].as_ref().ok(), Some(&key("1")));
+        assert_eq!(found[&key("a")].as_ref().unwrap().newest, key("1"));
         assert!(!found.contains_key(&key("b")) && found[&key("c")].is_err());
     }
 
@@ -303,8 +310,9 @@ mod tests {
 
     #[test]
     fn a_list_is_spread_over_all_servers_that_can_serve_it() {
-        let servers: Vec<Arc<Server>> =
-            (1..=3).map(|number| Arc::new(Server::new(format!("127.0.0.1:{number}")))).collect();
+        let servers: Vec<Arc<Server>> = (1..=3)
+            .map(|number| Arc::new(Server::new(format!("127.0.0.1:{number}"), Channel::Plain)))
+            .collect();
         let all = (0..300).map(|item| Waiting { item, untried_servers: servers.clone() });
         let batches = assign_to_servers(all.collect());
         assert_eq!(batches.iter().map(|batch| batch.items.len()).collect::<Vec<_>>(), [100; 3]);
@@ -314,7 +322,7 @@ mod tests {
     #[test]
     fn a_long_list_is_spread_over_the_near_servers() {
         let servers = [100, 800, 80_000].map(|micros| {
-            let server = Arc::new(Server::new(format!("127.0.0.1:{micros}")));
+            let server = Arc::new(Server::new(format!("127.0.0.1:{micros}"), Channel::Plain));
             server.note_answer(Some(Duration::from_micros(micros)));
             server
         });

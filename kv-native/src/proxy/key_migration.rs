@@ -1,212 +1,195 @@
-//! Lets the proxy find keys that are still on another server than their home, and move them home.
+//! Moves each key of standalone servers to its home, while their list is moving and no client is served.
 //!
-//! This concerns only servers that form no cluster. Each key ranks those servers in its own order ([`Placement`]).
-//! The server of *rank* 0 is the key's *home*. After a server has been added, some keys have a new home, and their
-//! values are still on the former one, which now has rank 1.
+//! A key is written at its home before it is deleted elsewhere, so the proxy may die at any step. The servers accept
+//! these writes only while they have the moving list, so a proxy that lags behind another cannot undo anything.
 //!
-//! A read that finds nothing at home therefore searches the next ranks, and moves what it finds. A write removes
-//! the copies on former homes, which would otherwise return once the new value is deleted or expires.
-//!
-//! A key is written at its new home before it is deleted elsewhere, so the proxy may die at any step. Each write and
-//! delete carries the *context* of an earlier read, and so replaces only the value which that read has seen. If a
-//! client writes the key at the same time, the client's value stays.
+//! No value is dropped. If several servers have a key, as a proxy of release 0.5.0 or a direct write can leave it,
+//! their values become siblings. The newest is then the one that clients have last seen: that on the server with the
+//! highest score in the former list.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
 use std::sync::Arc;
 
-use axum::http::{Method, StatusCode};
-use bytes::Bytes;
-use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
-use kv_core::model::error::Code;
-use tracing::debug;
+use kv_core::primitives::hash;
 
-use super::placement::Placement;
-use super::remote::{HOME, RemotePairs};
-use super::server::{Answer, Server};
-use crate::api::compat::pairs::{Element, Found};
-use crate::api::http::names::TTL;
-use crate::api::http::{Failure, query};
-
-/// How many servers after a key's home are searched for it. If more servers are added at once, some keys are
-/// not found.
-const SEARCHED_RANKS: usize = 4;
+use super::Proxy;
+use super::own_calls::{OwnCalls, Value};
+use super::placement::{address_hash, score};
+use super::server::Server;
+use super::server_list::{Entry, ServerList};
+use crate::api::compat::pairs::{Element, json};
+use crate::api::http::Failure;
+use crate::api::http::server_list::tag_of;
 
 /// How many keys move at the same time.
-const MOVES_AT_ONCE: usize = 64;
+const MOVES_AT_ONCE: usize = 32;
 
-/// A value on a former home of its key.
-pub(super) struct OldCopy {
-    pub(super) key: Element,
-    server: Arc<Server>,
-    /// The answer with the value. A delete with its context removes only that value.
-    read: Answer,
+/// How often a key is tried again by itself. It may have lacked memory, or another proxy may have been moving it.
+const RETRIES_MAX: usize = 3;
+
+/// Deletes and expired values count as siblings too, although no read shows them. The last retry allows for so many.
+const HIDDEN_SIBLINGS_MAX: usize = 1_000;
+
+/// A server that has answered, and may have keys.
+pub(super) struct Holder {
+    pub(super) server: Arc<Server>,
+    pub(super) entry: Entry,
 }
 
-/// What [`Moves::find_copies`] has found out about keys that are about to be written.
-#[derive(Default)]
-pub(super) struct OldCopies {
-    pub(super) copies: Vec<OldCopy>,
-    /// The keys that must not be written now, because a server that may have a copy is busy.
-    pub(super) failed: BTreeMap<Element, Failure>,
+/// The moves for one list.
+pub(super) struct Migration<'a> {
+    pub(super) proxy: &'a Proxy,
+    pub(super) list: &'a ServerList,
+    /// The listed and the drained servers, except the missing ones.
+    pub(super) holders: &'a [&'a Holder],
 }
 
-/// Searches for keys away from home and moves them, for one request and one placement.
-pub(super) struct Moves<'a> {
-    pub(super) remote: &'a RemotePairs,
-    pub(super) placement: &'a Placement,
+/// A key that is not at its home.
+#[derive(Clone, Copy)]
+struct Misplaced<'a> {
+    key: &'a [u8],
+    at: &'a Holder,
+    home: &'a Holder,
+    /// How many more siblings the home may have than a read shows.
+    spare: usize,
 }
 
-impl Moves<'_> {
-    /// Completes a read. `found` has the keys that their homes have answered for. The other keys are searched on the
-    /// next servers, added to `found`, and moved home. The read waits for these moves.
-    pub(super) async fn find_and_move(&self, keys: &[Element], found: &mut Found) {
-        let absent = |found: &Found| -> Vec<&Element> {
-            keys.iter().filter(|key| !found.contains_key(*key)).collect()
-        };
-        let missing = absent(found);
-        let mut moves = Vec::new();
-        let mut failed_searches = BTreeMap::new();
+impl Migration<'_> {
+    /// Moves all keys, and returns how many were not at their homes.
+    pub(super) async fn run(&self) -> Result<usize, Failure> {
+        let mut moved = 0;
+        for holder in self.holders {
+            let mut after = None;
+            loop {
+                let page = self.calls().keys(&holder.server, after.as_deref()).await?;
+                let keys = page.records.iter().map(|record| &record.key.0[..]);
+                let misplaced: Vec<_> =
+                    keys.filter_map(|key| self.misplaced(key, holder)).collect();
+                self.move_all(&misplaced).await?;
+                moved += misplaced.len();
 
-        for (rank, found_at_rank) in self.search(missing).await {
-            for (key, value) in found_at_rank {
-                if found.contains_key(&key) {
-                    continue;
-                }
-                match (value, failed_searches.get(&key)) {
-                    (Err(failure), _) => {
-                        failed_searches.entry(key).or_insert(failure);
-                    }
-                    // A server of an earlier rank has failed, and may have a newer value. Report that failure.
-                    (Ok(_), Some(failure)) => {
-                        found.insert(key, Err(Failure::clone(failure)));
-                    }
-                    (Ok(value), None) => {
-                        moves.push((key.clone(), rank));
-                        found.insert(key, Ok(value));
-                    }
-                }
+                let Some(next) = page.next else { break };
+                after = Some(next.0);
             }
         }
+        Ok(moved)
+    }
 
-        // Another client's read may have moved a key between this read's look at the home and its search. Both would
-        // then have missed the key, so ask the home again.
-        let arrived = self.remote.send(absent(found), self.placement, HOME).await;
-        found.extend(arrived);
-
-        // A server that cannot be asked may have a key that no other one has.
-        for (key, failure) in failed_searches {
-            found.entry(key).or_insert(Err(failure));
+    /// `None` if the key stays: it is at home, its home is missing, or clients of the proxy cannot name it.
+    fn misplaced<'a>(&'a self, key: &'a [u8], at: &'a Holder) -> Option<Misplaced<'a>> {
+        Element::of_key(key)?;
+        let home = self.holder_of(by_score(&self.list.servers, key).first()?)?;
+        // Two addresses may lead to one server.
+        if home.entry.is_same_server(&at.entry) {
+            None
+        } else {
+            Some(Misplaced { key, at, home, spare: 0 })
         }
-
-        stream::iter(moves)
-            .for_each_concurrent(MOVES_AT_ONCE, |(key, rank)| self.move_home(key.to_key(), rank))
-            .await;
     }
 
-    /// Asks the servers after each key's home for that key. Returns what was found at each rank.
-    async fn search(&self, keys: Vec<&Element>) -> Vec<(usize, Found)> {
-        let ranks = 1..self.placement.rank_count().min(SEARCHED_RANKS + 1);
-        let searches =
-            ranks.clone().map(|rank| self.remote.send(keys.clone(), self.placement, rank));
-        ranks.zip(join_all(searches).await).collect()
+    fn holder_of(&self, entry: &Entry) -> Option<&Holder> {
+        let mut holders = self.holders.iter().copied();
+        // Servers may have swapped their addresses, so the cluster counts first.
+        let by_cluster = holders.clone().find(|holder| holder.entry.cluster == entry.cluster);
+        by_cluster.or_else(|| holders.find(|holder| holder.entry.address == entry.address))
     }
 
-    /// Reads the copies of some keys on their former homes, before the keys are written.
-    pub(super) async fn find_copies(&self, keys: Vec<&Element>) -> OldCopies {
-        let mut copy_locations = Vec::new();
-        let mut failed = BTreeMap::new();
-        for (rank, found) in self.search(keys).await {
-            for (key, value) in found {
-                if let Err(failure) = value {
-                    failed.insert(key, failure);
-                } else if let Some(server) = self.placement.servers_of(&key.to_key(), rank).pop() {
-                    copy_locations.push((server, key));
+    async fn move_all(&self, keys: &[Misplaced<'_>]) -> Result<(), Failure> {
+        let moves: Vec<_> = keys.iter().map(|key| self.move_home(*key)).collect();
+        let results: Vec<_> = stream::iter(moves).buffered(MOVES_AT_ONCE).collect().await;
+
+        for (key, mut result) in keys.iter().zip(results) {
+            for retry in 1..=RETRIES_MAX {
+                if result.is_err() {
+                    let spare = if retry == RETRIES_MAX { HIDDEN_SIBLINGS_MAX } else { 0 };
+                    result = self.move_home(Misplaced { spare, ..*key }).await;
                 }
             }
+            result?;
         }
+        Ok(())
+    }
 
-        // The search returns no contexts, and `remove_copies` needs them. So read each copy again, on its own.
-        let read_copy = |(server, key): (Arc<Server>, Element)| async move {
-            let result =
-                self.remote.call(&server, Method::GET, &path_of(&key.to_key()), Bytes::new()).await;
-            (key, server, result)
-        };
-        let mut reads = stream::iter(copy_locations).map(read_copy).buffer_unordered(MOVES_AT_ONCE);
-        let mut copies = Vec::new();
-        while let Some((key, server, result)) = reads.next().await {
-            match result {
-                Ok(read) if read.status.is_server_error() => {
-                    failed.insert(key, read.failure(&server));
-                }
-                Ok(read) => copies.push(OldCopy { key, server, read }),
-                Err(failure) => {
-                    failed.insert(key, failure);
-                }
+    /// Moves a key home, after those of its copies that clients have seen in preference to this one.
+    async fn move_home(&self, misplaced: Misplaced<'_>) -> Result<(), Failure> {
+        let Misplaced { key, at, home, .. } = misplaced;
+        let former = self.list.moving.as_ref().map_or(&[][..], |moving| &moving.former);
+
+        for (rank, entry) in by_score(former, key).into_iter().enumerate() {
+            // The server may be abandoned or missing.
+            let Some(holder) = self.holder_of(entry) else { continue };
+            if !holder.entry.is_same_server(&home.entry) {
+                let is_former_home = rank == 0;
+                self.merge(Misplaced { at: holder, ..misplaced }, is_former_home).await?;
+            }
+            if holder.entry.is_same_server(&at.entry) {
+                return Ok(());
             }
         }
-
-        // A busy server is up, so refuse the write: when the client tries again, the copy can be removed. After any
-        // other failure, the write goes ahead, and the copy stays.
-        failed.retain(|_, failure| failure.code() == Code::Busy);
-        OldCopies { copies, failed }
+        self.merge(misplaced, false).await
     }
 
-    /// Deletes copies whose keys have been written at home. Each delete covers only what was read before that write.
-    /// The home and the former home may have joined one cluster without the proxy knowing, and a plain delete would
-    /// then remove the new value.
-    pub(super) async fn remove_copies(&self, copies: Vec<OldCopy>) {
-        let remove = |OldCopy { key, server, read }| async move {
-            let path = path_of(&key.to_key());
-            if let Err(failure) =
-                self.remote.replace(&read, &server, Method::DELETE, &path, Bytes::new()).await
-            {
-                // The value at home hides the copy, and the next write tries again.
-                debug!("cannot remove an old copy from {}: {}", server.address, failure.message());
-            }
-        };
-        stream::iter(copies).for_each_concurrent(MOVES_AT_ONCE, remove).await;
-    }
-
-    /// Moves a key home from the server that has this rank for it.
-    async fn move_home(&self, key: Bytes, rank: usize) {
-        let server_at = |rank| self.placement.servers_of(&key, rank).pop();
-        // Either server is missing only if the placement is unknown, or has fewer servers than `rank` needs.
-        let Some(home) = server_at(HOME) else { return };
-        let Some(former_home) = server_at(rank) else { return };
-
-        if let Err(failure) = self.move_key(&key, &former_home, &home).await {
-            // If the home still lacks the key, the next read tries again.
-            debug!("cannot move a key from {}: {}", former_home.address, failure.message());
-        }
-    }
-
-    /// Writes the value on `from` to `home` with its remaining lifetime, and then deletes it on `from`.
-    async fn move_key(&self, key: &[u8], from: &Server, home: &Server) -> Result<(), Failure> {
-        let path = path_of(key);
-
-        // Read the home first. The write below carries the context of this read, so it cannot replace anything that a
-        // client writes at home from now on.
-        let at_home = self.remote.call(home, Method::GET, &path, Bytes::new()).await?;
-        let old = self.remote.call(from, Method::GET, &path, Bytes::new()).await?;
-
-        // Only a single value moves, not the siblings that concurrent writes have left. And if the home has a value
-        // by now, that value is newer.
-        if old.status != StatusCode::OK || at_home.status != StatusCode::NOT_FOUND {
+    /// Adds the values of a copy to those at home, as the newer or the older ones, and deletes the copy.
+    async fn merge(&self, copy: Misplaced<'_>, is_newer: bool) -> Result<(), Failure> {
+        let Misplaced { key, at: from, home, spare } = copy;
+        let calls = self.calls();
+        let at_home = calls.read(&home.server, key).await?;
+        let moving = calls.read(&from.server, key).await?;
+        if moving.values.is_empty() {
             return Ok(());
         }
 
-        let ttl_ms = old.headers.get(TTL).and_then(|ttl| ttl.to_str().ok()?.parse::<u64>().ok());
-        let ttl = ttl_ms.map(|ttl_ms| format!("&ttl_ms={}", ttl_ms.max(1))).unwrap_or_default();
+        // A single value is written even if the home has it. Otherwise, a proxy that has just copied it from there, for
+        // an earlier list, could still delete it. Siblings are not, because proxies would disturb each other's order.
+        let merged = oldest_first(&at_home.values, &moving.values, is_newer);
+        let present = at_home.values.iter().rev().map(|value| &value.bytes);
+        if merged.len() > 1 && present.eq(merged.iter().map(|value| &value.bytes)) {
+            return calls.delete(&from.server, key, moving).await;
+        }
 
-        // If somebody has written the key at home since it was read there, this write would add a sibling. With
-        // `siblings_max=1`, the server refuses it instead.
-        let unless_written = format!("{path}?siblings_max=1{ttl}");
-        self.remote.replace(&at_home, home, Method::PUT, &unless_written, old.body.clone()).await?;
-        self.remote.replace(&old, from, Method::DELETE, &path, Bytes::new()).await
+        for (written, value) in merged.iter().enumerate() {
+            // The home's own values are replaced only by the last write, when all of them are there a second time. The
+            // limit on siblings refuses the write if another proxy has been faster.
+            let is_last = written + 1 == merged.len();
+            let replaces = is_last || at_home.values.is_empty();
+            let kept = if replaces { 0 } else { at_home.values.len() + spare };
+            let context = replaces.then_some(&at_home.context);
+            calls.put(&home.server, key, value, context, kept + written + 1).await?;
+        }
+        calls.delete(&from.server, key, moving).await
+    }
+
+    fn calls(&self) -> OwnCalls {
+        OwnCalls::new(self.proxy, Some(tag_of(&json(self.list))))
     }
 }
 
-fn path_of(key: &[u8]) -> String {
-    format!("/v1/eventual/keys/{}", query::encoded(key))
+/// The servers by descending score for a key, so that its home comes first.
+fn by_score<'a>(servers: &'a [Entry], key: &[u8]) -> Vec<&'a Entry> {
+    let key_hash = hash::of(key);
+    let mut servers: Vec<&Entry> = servers.iter().collect();
+    servers.sort_by_cached_key(|entry| Reverse(score(address_hash(&entry.address), key_hash)));
+    servers
+}
+
+/// The different values of two lists, each of which has its newest value first.
+fn oldest_first<'a>(at_home: &'a [Value], moving: &'a [Value], is_newer: bool) -> Vec<&'a Value> {
+    let only_at_home =
+        at_home.iter().filter(|own| moving.iter().all(|other| other.bytes != own.bytes));
+    let mut values: Vec<&Value> = if is_newer {
+        moving.iter().chain(only_at_home).collect()
+    } else {
+        at_home.iter().chain(moving).collect()
+    };
+
+    // Of equal values, the oldest counts. The others may be from an interrupted move, which has made them look new.
+    values.reverse();
+    let mut different: Vec<&Value> = Vec::new();
+    for value in values {
+        if !different.iter().any(|other| other.bytes == value.bytes) {
+            different.push(value);
+        }
+    }
+    different
 }

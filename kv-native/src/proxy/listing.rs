@@ -3,49 +3,33 @@
 //! A listing consists of numbered *parts*. A cluster is a single part, which any member can list. Without a cluster,
 //! each server is a part of its own. A `Position` names a part, and the key after which to continue there.
 //!
-//! Without a cluster, each key has its own order of the servers, and belongs on the first. After a server was added,
-//! a later one may still have an old copy. The listing shows only the copy that comes first in the key's order. If
-//! that order is C, A, B, and both C and A have the key, then the part of A leaves it out.
+//! A standalone server may have keys whose home is elsewhere, because somebody has written them there directly. Reads
+//! do not find those, so the listing leaves them out too.
 
 use axum::http::Method;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use kv_core::model::error::Code;
 use serde::Deserialize;
 
-use super::batches::no_server;
+use super::batches::{is_same_everywhere, no_server};
 use super::placement::Placement;
 use super::remote::RemotePairs;
 use super::server::Answer;
-use crate::api::compat::pairs::{Element, Page, Pair, Position};
+use crate::api::compat::pairs::{Element, Page, Pair, Position, Values};
 use crate::api::http::{Failure, query};
+use crate::api::v1::bodies::EncodedKey;
+use crate::api::v1::bodies::eventual::EventualRecord;
 
 /// The most pairs in a page.
 const PAGE_PAIRS_MAX: u32 = 1_000;
 
 /// A page of the keys of a node, as in `/v1/eventual/keys`.
 #[derive(Deserialize)]
-struct Records {
-    records: Vec<Record>,
+pub(super) struct Records {
+    pub(super) records: Vec<EventualRecord>,
     /// The key after which the next page begins, if there is one.
-    next: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct Record {
-    key: String,
-    /// Absent if the key has siblings, which are several values from concurrent writes.
-    value_base64: Option<String>,
-    /// The siblings, the newest first.
-    #[serde(default)]
-    siblings: Vec<Sibling>,
-}
-
-#[derive(Deserialize)]
-struct Sibling {
-    value_base64: String,
+    pub(super) next: Option<EncodedKey>,
 }
 
 impl RemotePairs {
@@ -73,44 +57,16 @@ impl RemotePairs {
             Failure::new(Code::BadPeer, message)
         })?;
 
-        let pairs = page.records.iter().filter_map(pair_of).collect();
-        let pairs = self.without_outdated(pairs, &placement, from.part).await?;
-
-        let after = page.next.and_then(|key| query::decoded(&key)).map(Bytes::from);
-        let next = after.map(|key| Position { part: from.part, after: Some(key) });
-        Ok(Page { pairs, next })
-    }
-
-    /// Leaves out outdated pairs. A pair is outdated if its key is also on a server that comes before this part's
-    /// server in the key's order.
-    async fn without_outdated(
-        &self,
-        pairs: Vec<Pair>,
-        placement: &Placement,
-        part: usize,
-    ) -> Result<Vec<Pair>, Failure> {
-        let Placement::Separate(servers) = placement else { return Ok(pairs) };
-        let part_server_hash = servers.get(part).map(|server| server.hash);
-
-        // Go through each key's servers in order, until this part's server comes up or another one has the key.
-        let mut up_to_date = Vec::new();
-        let mut undecided = pairs;
-        for rank in 0..servers.len() {
-            let has_reached_part_server = |pair: &mut Pair| {
-                let at_rank = placement.servers_of(&pair.key.to_key(), rank);
-                at_rank.first().map(|server| server.hash) == part_server_hash
-            };
-            up_to_date.extend(undecided.extract_if(.., has_reached_part_server));
-
-            // Look up each remaining key on its server of this rank. The result omits the keys that are absent.
-            let keys = undecided.iter().map(|pair| &pair.key).collect();
-            let earlier = self.send(keys, placement, rank).await;
-            if let Some(failure) = earlier.values().find_map(|value| value.as_ref().err()) {
-                return Err(failure.clone());
+        let is_at_home = |record: &&EventualRecord| match &*placement {
+            Placement::Separate(separate) => {
+                let home = placement.servers_of(&record.key.0).pop().map(|home| home.hash);
+                home == separate.servers.get(from.part).map(|server| server.hash)
             }
-            undecided.retain(|pair| !earlier.contains_key(&pair.key));
-        }
-        Ok(up_to_date)
+            Placement::Unknown(_) | Placement::Cluster(_) => true,
+        };
+        let pairs = page.records.iter().filter(is_at_home).filter_map(pair_of).collect();
+        let next = page.next.map(|key| Position { part: from.part, after: Some(key.0) });
+        Ok(Page { pairs, next })
     }
 
     /// Sends a read to the servers of a part, one after the other, until one of them can answer it.
@@ -125,24 +81,24 @@ impl RemotePairs {
 
         let mut last_failure = no_server(placement);
         for server in servers {
-            last_failure = match self.call(&server, Method::GET, path, Bytes::new()).await {
-                Ok(answer) if answer.status.is_success() => return Ok(answer),
-                Ok(answer) if answer.status.is_client_error() => {
-                    return Err(answer.failure(&server));
-                }
-                Ok(answer) => answer.failure(&server),
-                Err(failure) => failure,
-            };
+            last_failure =
+                match self.call(placement, &server, Method::GET, path, Bytes::new()).await {
+                    Ok(answer) if answer.status.is_success() => return Ok(answer),
+                    Ok(answer) => answer.failure(&server),
+                    Err(failure) => failure,
+                };
+            if is_same_everywhere(&last_failure) {
+                break;
+            }
         }
         Err(last_failure)
     }
 }
 
-/// The pair in a record, with the newest of its siblings as the value. `None` if the record is malformed, or the pairs
-/// API cannot express its key as an `Element`.
-fn pair_of(record: &Record) -> Option<Pair> {
-    let key = Element::of_key(&query::decoded(&record.key)?)?;
-    let newest_sibling = record.siblings.first().map(|sibling| &sibling.value_base64);
-    let value = STANDARD.decode(record.value_base64.as_ref().or(newest_sibling)?).ok()?;
-    Some(Pair { key, value: Element::of_value(&value) })
+/// The pair in a record. `None` if the record has no value, or the pairs API cannot express its key as an `Element`.
+fn pair_of(record: &EventualRecord) -> Option<Pair> {
+    let key = Element::of_key(&record.key.0)?;
+    let siblings = record.siblings.iter().flatten().map(|sibling| &sibling.value_base64);
+    let values = record.value_base64.iter().chain(siblings).map(|value| &value.0);
+    Some(Values::of(values)?.with_key(key))
 }

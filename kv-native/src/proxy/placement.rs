@@ -16,22 +16,36 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use axum::http::HeaderValue;
 use kv_core::model::ring::partition_of;
 use kv_core::primitives::hash;
 
+use super::channel::Channels;
 use super::server::Server;
 use crate::api::http::Failure;
+use crate::server::config::normalized;
 use crate::service::status::{PartitionOwners, Ring};
 
 /// Where the keys are.
 #[derive(Debug)]
 pub(super) enum Placement {
-    /// No server has said yet whether it is in a cluster. The failure says why.
+    /// No server has said yet whether it is in a cluster, or the keys of standalone servers are moving. The failure
+    /// says why.
     Unknown(Failure),
     /// On the members of a cluster.
     Cluster(Cluster),
     /// On servers that form no cluster, each with its own keys.
-    Separate(Vec<Arc<Server>>),
+    Separate(Separate),
+}
+
+/// Standalone servers that have settled on one list.
+#[derive(Debug)]
+pub(super) struct Separate {
+    pub(super) servers: Vec<Arc<Server>>,
+    /// The tag of that list. A server refuses a request with the tag of another.
+    pub(super) tag: HeaderValue,
+    /// Why a key that its home lacks is not known to be absent: some server has never handed over its keys.
+    pub(super) missing: Option<Failure>,
 }
 
 /// A cluster, as of one epoch.
@@ -54,11 +68,8 @@ impl Placement {
         !matches!(self, Self::Unknown(_))
     }
 
-    /// The servers that can serve a key now. In a cluster, these are its owners, and `rank` is ignored.
-    ///
-    /// Separate servers are ordered by their scores for the key, and the result is the one at `rank`. The key's
-    /// home has rank 0. A later server may still have the key from before its home was added to the list.
-    pub(super) fn servers_of(&self, key: &[u8], rank: usize) -> Vec<Arc<Server>> {
+    /// The servers that can serve a key now: its owners in a cluster, or else its home.
+    pub(super) fn servers_of(&self, key: &[u8]) -> Vec<Arc<Server>> {
         match self {
             Self::Unknown(_) => Vec::new(),
             Self::Cluster(Cluster { owners, .. }) => {
@@ -67,10 +78,11 @@ impl Placement {
                 let partition = usize::from(partition_of(key, partitions));
                 owners.get(partition).cloned().unwrap_or_default()
             }
-            Self::Separate(servers) => match ranked(servers, key).get(rank) {
-                Some(server) => vec![Arc::clone(server)],
-                None => Vec::new(),
-            },
+            Self::Separate(Separate { servers, .. }) => {
+                let key_hash = hash::of(key);
+                let home = servers.iter().max_by_key(|server| score(server.hash, key_hash));
+                home.cloned().into_iter().collect()
+            }
         }
     }
 
@@ -85,22 +97,12 @@ impl Placement {
         all
     }
 
-    /// How many ranks [`Self::servers_of`] has.
-    pub(super) fn rank_count(&self) -> usize {
+    /// How many parts [`Self::servers_of_part`] has.
+    pub(super) fn part_count(&self) -> usize {
         match self {
             Self::Unknown(_) | Self::Cluster(_) => 1,
-            Self::Separate(servers) => servers.len(),
+            Self::Separate(separate) => separate.servers.len(),
         }
-    }
-
-    /// Whether there are several separate servers, so that a key may have a copy on another one than its home.
-    pub(super) fn may_have_former_homes(&self) -> bool {
-        self.rank_count() > 1
-    }
-
-    /// How many parts [`Self::servers_of_part`] has: one for each rank.
-    pub(super) fn part_count(&self) -> usize {
-        self.rank_count()
     }
 
     /// The servers that can list one part of all keys. A cluster is a single part, and each separate server is a part
@@ -109,13 +111,18 @@ impl Placement {
         match self {
             Self::Unknown(_) => Vec::new(),
             Self::Cluster(cluster) => cluster.members.clone(),
-            Self::Separate(servers) => servers.get(number).cloned().into_iter().collect(),
+            Self::Separate(separate) => separate.servers.get(number).cloned().into_iter().collect(),
         }
     }
 
-    /// The placement after the servers have answered; `None` if nobody has said anything new. `listed` are
-    /// the servers that the user has named.
-    pub(super) fn updated(&self, listed: &[Arc<Server>], answers: &[RingAnswer]) -> Option<Self> {
+    /// The placement after the servers have answered; `None` if no member of a cluster has. `listed` are the servers
+    /// that the user has named.
+    pub(super) fn updated(
+        &self,
+        listed: &[Arc<Server>],
+        answers: &[RingAnswer],
+        channels: &Channels,
+    ) -> Option<Self> {
         let current_cluster_id = match self {
             Self::Cluster(cluster) => Some(&cluster.id),
             Self::Unknown(_) | Self::Separate(_) => None,
@@ -132,19 +139,17 @@ impl Placement {
             .map(|answer| &answer.ring)
             .filter(|ring| ring.members.len() > 1 || is_current(ring))
             .max_by_key(|ring| (is_current(ring), Reverse(&ring.cluster), ring.epoch));
-        if let Some(ring) = newest {
-            return Some(Self::Cluster(self.cluster_of(ring, listed, answers)));
-        }
-
-        // No cluster of several members has answered. A node that is alone in its cluster is a separate server. A node
-        // without a cluster proves nothing, because it is about to found or join one. A placement that is already known
-        // stays as it is.
-        let is_separate = answers.iter().any(|answer| answer.ring.cluster.is_some());
-        if is_separate && !self.is_known() { Some(Self::Separate(listed.to_vec())) } else { None }
+        Some(Self::Cluster(self.cluster_of(newest?, listed, answers, channels)))
     }
 
     /// The cluster that a ring describes. Known servers are reused, with their connections and statistics.
-    fn cluster_of(&self, ring: &Ring, listed: &[Arc<Server>], answers: &[RingAnswer]) -> Cluster {
+    fn cluster_of(
+        &self,
+        ring: &Ring,
+        listed: &[Arc<Server>],
+        answers: &[RingAnswer],
+        channels: &Channels,
+    ) -> Cluster {
         let previous_members = match self {
             Self::Cluster(cluster) => cluster.members.as_slice(),
             Self::Unknown(_) | Self::Separate(_) => &[],
@@ -153,7 +158,7 @@ impl Placement {
             let mut known = listed.iter().chain(previous_members);
             match known.find(|server| server.address == *address) {
                 Some(server) => Arc::clone(server),
-                None => Arc::new(Server::new(address.clone())),
+                None => Arc::new(Server::new(address.clone(), channels.to_member(address))),
             }
         };
         let mut members: BTreeMap<&String, Arc<Server>> =
@@ -184,25 +189,34 @@ impl Placement {
     }
 }
 
-/// All servers by descending score for a key, so that its home comes first.
-fn ranked<'a>(servers: &'a [Arc<Server>], key: &[u8]) -> Vec<&'a Arc<Server>> {
-    let key = hash::of(key);
-    let mut ranked: Vec<&Arc<Server>> = servers.iter().collect();
-    ranked.sort_by_cached_key(|server| Reverse(hash::of_value(&(server.hash, key))));
-    ranked
+/// The hash of `HOST:PORT`. All names of this machine, such as `localhost` and `127.0.0.1`, give the same hash.
+pub(super) fn address_hash(address: &str) -> u64 {
+    hash::of(normalized(address).as_bytes())
+}
+
+/// The score of a standalone server for a key. The server with the highest one is the key's home.
+pub(super) fn score(address_hash: u64, key_hash: u64) -> u64 {
+    hash::of_value(&(address_hash, key_hash))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::proxy::channel::Channel;
     use kv_core::model::error::Code;
 
     fn servers(numbers: std::ops::Range<u16>) -> Vec<Arc<Server>> {
-        numbers.map(|number| Arc::new(Server::new(format!("127.0.0.1:{number}")))).collect()
+        numbers
+            .map(|number| Arc::new(Server::new(format!("127.0.0.1:{number}"), Channel::Plain)))
+            .collect()
+    }
+
+    fn separate(servers: Vec<Arc<Server>>) -> Placement {
+        Placement::Separate(Separate { servers, tag: 0.into(), missing: None })
     }
 
     fn home(placement: &Placement, key: u32) -> String {
-        placement.servers_of(&key.to_le_bytes(), 0)[0].address.clone()
+        placement.servers_of(&key.to_le_bytes())[0].address.clone()
     }
 
     fn unknown() -> Placement {
@@ -211,15 +225,13 @@ mod tests {
 
     #[test]
     fn a_new_server_takes_over_only_its_share() {
-        let before = Placement::Separate(servers(1..4));
-        let after = Placement::Separate(servers(1..5));
+        let before = separate(servers(1..4));
+        let after = separate(servers(1..5));
         let mut moved = 0;
         for key in 0..10_000 {
             if home(&before, key) != home(&after, key) {
                 moved += 1;
                 assert_eq!(home(&after, key), "127.0.0.1:4");
-                let next = &after.servers_of(&key.to_le_bytes(), 1)[0];
-                assert_eq!(next.address, home(&before, key), "the key is on the next server");
             }
         }
         assert!((2_300..2_700).contains(&moved), "{moved}");
@@ -228,17 +240,16 @@ mod tests {
     #[test]
     fn servers_without_a_cluster_get_equal_shares_in_whatever_order_they_are_listed() {
         let mut listed = servers(9_001..9_004);
-        let placement = Placement::Separate(listed.clone());
+        let placement = separate(listed.clone());
         listed.reverse();
-        let other = Placement::Separate(listed);
+        let other = separate(listed);
         let mut shares = BTreeMap::new();
         for key in 0..30_000 {
             assert_eq!(home(&placement, key), home(&other, key));
             *shares.entry(home(&placement, key)).or_insert(0) += 1;
         }
         assert!(shares.values().all(|share| (9_500..10_500).contains(share)), "{shares:?}");
-        let named = Server::new("localhost:9001".into());
-        assert_eq!(named.hash, Server::new("127.0.0.1:9001".into()).hash);
+        assert_eq!(address_hash("localhost:9001"), address_hash("127.0.0.1:9001"));
     }
 
     fn ring(json: &str) -> Ring {
@@ -248,22 +259,29 @@ mod tests {
     #[test]
     fn the_ring_of_a_cluster_decides_as_soon_as_a_member_answers() {
         let listed = servers(1..3);
+        let channels = Channels::new(&[], None).unwrap();
         let waiting = r#"{"node":"a","cluster":null,"epoch":null,"members":{},"partitions":[]}"#;
         let answers = [RingAnswer { server: Arc::clone(&listed[0]), ring: ring(waiting) }];
-        assert!(unknown().updated(&listed, &answers).is_none(), "it is not in a cluster yet");
+        assert!(
+            unknown().updated(&listed, &answers, &channels).is_none(),
+            "it is not in a cluster yet"
+        );
 
         let members = r#"{"node":"a","cluster":"c","epoch":2,"members":{"a":"a:1","b":"b:1"},"partitions":[{"partition":0,"owners":["b","a"]}]}"#;
         let answers = [RingAnswer { server: Arc::clone(&listed[0]), ring: ring(members) }];
-        let placement = unknown().updated(&listed, &answers).unwrap();
-        let owners = placement.servers_of(b"k", 0);
+        let placement = unknown().updated(&listed, &answers, &channels).unwrap();
+        let owners = placement.servers_of(b"k");
         let addresses: Vec<&str> = owners.iter().map(|owner| owner.address.as_str()).collect();
         assert_eq!(addresses, ["b:1", "127.0.0.1:1"], "the proxy has reached a at this address");
-        assert!(placement.updated(&listed, &[]).is_none());
+        assert!(placement.updated(&listed, &[], &channels).is_none());
 
         // A member that is left alone is still the cluster.
         let alone = r#"{"node":"a","cluster":"c","epoch":3,"members":{"a":"a:1"},"partitions":[{"partition":0,"owners":["a"]}]}"#;
         let answers = [RingAnswer { server: Arc::clone(&listed[0]), ring: ring(alone) }];
-        assert!(matches!(placement.updated(&listed, &answers), Some(Placement::Cluster(_))));
-        assert!(matches!(unknown().updated(&listed, &answers), Some(Placement::Separate(_))));
+        assert!(matches!(
+            placement.updated(&listed, &answers, &channels),
+            Some(Placement::Cluster(_))
+        ));
+        assert!(unknown().updated(&listed, &answers, &channels).is_none());
     }
 }

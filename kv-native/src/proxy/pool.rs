@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 use std::error::Error;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody, to_bytes};
@@ -13,9 +13,13 @@ use axum::http::{Method, Request, Response};
 use bytes::Bytes;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
+use rustls::pki_types::ServerName;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
+use tokio_rustls::TlsConnector;
 
+use super::channel::Channel;
 use crate::server::limits::{Reservation, Shortage, with_copies};
 use crate::server::mutex::lock;
 
@@ -61,12 +65,13 @@ impl Pool {
     pub(super) async fn send(
         &self,
         address: &str,
+        channel: &Channel,
         request: Request<Body>,
         reservation: &Reservation,
     ) -> Result<Response<Bytes>, NoResponse> {
         let is_write = matches!(*request.method(), Method::PUT | Method::DELETE);
 
-        let (connection, response) = self.send_on_any_connection(address, request).await?;
+        let (connection, response) = self.send_on_any_connection(address, channel, request).await?;
         *lock(&self.responded_at) = Some(Instant::now());
 
         let (head, body) = response.into_parts();
@@ -93,6 +98,7 @@ impl Pool {
     async fn send_on_any_connection(
         &self,
         address: &str,
+        channel: &Channel,
         mut request: Request<Body>,
     ) -> Result<(SendRequest<Body>, Response<hyper::body::Incoming>), NoResponse> {
         // The server may have closed an idle connection. A request that was not sent moves on to the next one.
@@ -102,7 +108,7 @@ impl Pool {
             let mut connection = match idle {
                 Some(idle) => idle.connection,
                 // Boxed, so that the future of every other request stays small.
-                None => Box::pin(connect(address)).await.map_err(NoResponse::NotSent)?,
+                None => Box::pin(connect(address, channel)).await.map_err(NoResponse::NotSent)?,
             };
 
             // An error can be ignored here: if the connection is closed, `try_send_request` hands the request back.
@@ -138,12 +144,27 @@ impl Pool {
     }
 }
 
-async fn connect(address: &str) -> Result<SendRequest<Body>, String> {
+async fn connect(address: &str, channel: &Channel) -> Result<SendRequest<Body>, String> {
     let found = crate::server::names::look_up(address).await?;
     let stream = timeout(CONNECT_WAIT, TcpStream::connect(&found[..])).await;
     let stream = stream.map_err(|_| "timed out")?.map_err(|error| root_cause(&error))?;
     stream.set_nodelay(true).map_err(|error| root_cause(&error))?;
 
+    let Channel::Tls(config) = channel else { return begin_http(stream).await };
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
+    let name = ServerName::try_from(host.to_owned()).map_err(|error| root_cause(&error))?;
+    let stream =
+        timeout(CONNECT_WAIT, TlsConnector::from(Arc::clone(config)).connect(name, stream)).await;
+    let stream = stream.map_err(|_| "TLS timed out")?.map_err(|error| {
+        let advice = "the node needs a certificate for this name, from the authority in the proxy's --ca-file";
+        format!("TLS has failed: {}; {advice}", root_cause(&error))
+    })?;
+    begin_http(stream).await
+}
+
+async fn begin_http(
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+) -> Result<SendRequest<Body>, String> {
     let handshake =
         http1::Builder::new().max_buf_size(BUFFER_BYTES).handshake(TokioIo::new(stream)).await;
     let (sender, connection) = handshake.map_err(|error| root_cause(&error))?;

@@ -2,33 +2,26 @@
 //!
 //! The handlers of that API work on a [`PairStore`]. On a node, that is its own keyspace. On a proxy, it is
 //! [`RemotePairs`], which is created for each request of a client and passes the work on to the servers.
-//!
-//! Among servers that form no cluster, each key belongs on one server, its *home*. Adding a server changes some homes,
-//! so reads and writes also look at *former homes*, which may still have a copy.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 
 use axum::extract::{ConnectInfo, FromRequestParts};
-use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderName, Method};
+use axum::http::{HeaderMap, Method};
 use bytes::Bytes;
 
-use super::key_migration::{Moves, OldCopies};
-use super::server::{Answer, Server};
+use super::placement::{Placement, Separate};
+use super::server::{Answer, Server, TOKEN_HEADERS};
 use super::{Proxy, proxy_header};
 use crate::api::compat::pairs::{Element, Found, Page, Pair, PairStore, Position, Wanted};
 use crate::api::http::Failure;
-use crate::api::http::names::CONTEXT;
+use crate::api::http::names::SERVER_LIST;
 use crate::server::connections::Peer;
 use crate::server::limits::Reservation;
 use crate::server::secure::Reach;
-
-/// The rank of a key's home. Among servers that form no cluster, the home comes first, and possible former homes
-/// follow. A cluster has only this rank, which stands for all owners.
-pub(super) const HOME: usize = 0;
 
 /// The pairs on all servers, for one request of a client.
 #[derive(Clone)]
@@ -50,9 +43,8 @@ impl FromRequestParts<Arc<Proxy>> for RemotePairs {
         let peer = parts.extensions.get::<ConnectInfo<Peer>>();
         let is_remote = peer.is_none_or(|peer| peer.reach > Reach::Loopback);
         let mut headers = proxy_header(is_remote);
-        // A node accepts a token in either of these headers.
-        for name in [AUTHORIZATION, HeaderName::from_static("token")] {
-            if let Some(token) = parts.headers.get(&name) {
+        for name in &TOKEN_HEADERS {
+            if let Some(token) = parts.headers.get(name) {
                 headers.insert(name, token.clone());
             }
         }
@@ -66,34 +58,21 @@ impl FromRequestParts<Arc<Proxy>> for RemotePairs {
 }
 
 impl RemotePairs {
-    /// Sends a request to a server, unless the server has stopped answering.
+    /// Sends a request to a server of a placement, unless the server has stopped answering.
     pub(super) async fn call(
         &self,
+        placement: &Placement,
         server: &Server,
         method: Method,
         path: &str,
         body: Bytes,
     ) -> Result<Answer, Failure> {
         server.refuse_if_silent()?;
-        server.call(method, path, &self.headers, body, &self.reservation).await
-    }
-
-    /// Sends a write that replaces only what `read`, an earlier answer of the same server, has seen. The write carries
-    /// the context of that answer, so a value that was written since then survives.
-    pub(super) async fn replace(
-        &self,
-        read: &Answer,
-        server: &Server,
-        method: Method,
-        path: &str,
-        body: Bytes,
-    ) -> Result<(), Failure> {
-        let context = read.headers.get(CONTEXT).ok_or_else(|| read.failure(server))?;
-        let mut headers = self.headers.clone();
-        headers.insert(CONTEXT, context.clone());
-
-        let answer = server.call(method, path, &headers, body, &self.reservation).await?;
-        if answer.status.is_success() { Ok(()) } else { Err(answer.failure(server)) }
+        let mut headers = Cow::Borrowed(&self.headers);
+        if let Placement::Separate(separate) = placement {
+            headers.to_mut().insert(SERVER_LIST, separate.tag.clone());
+        }
+        server.call(method, path, &headers, body, &self.reservation).await
     }
 }
 
@@ -105,38 +84,18 @@ impl PairStore for RemotePairs {
     /// Writes the pairs, and returns the keys that have failed.
     async fn put(&self, pairs: Vec<Pair>) -> BTreeMap<Element, Failure> {
         let placement = self.proxy.placement().await;
-        let moves = Moves { remote: self, placement: &placement };
-
-        let OldCopies { mut copies, mut failed } = if placement.may_have_former_homes() {
-            let keys = pairs.iter().map(|pair| &pair.key).collect();
-            Box::pin(moves.find_copies(keys)).await
-        } else {
-            OldCopies::default()
-        };
-
-        let writable = pairs.iter().filter(|pair| !failed.contains_key(&pair.key)).collect();
-        for (key, outcome) in self.send(writable, &placement, HOME).await {
-            if let Err(failure) = outcome {
-                failed.insert(key, failure);
-            }
-        }
-
-        // An old copy is removed only once its key has been written at home.
-        copies.retain(|copy| !failed.contains_key(&copy.key));
-        if !copies.is_empty() {
-            Box::pin(moves.remove_copies(copies)).await;
-        }
-        failed
+        let outcomes = self.send(pairs.iter().collect(), &placement).await;
+        outcomes.into_iter().filter_map(|(key, outcome)| Some((key, outcome.err()?))).collect()
     }
 
     async fn get(&self, keys: Vec<Element>) -> Found {
         let placement = self.proxy.placement().await;
-        let mut found = self.send(keys.iter().collect(), &placement, HOME).await;
+        let mut found = self.send(keys.iter().collect(), &placement).await;
 
-        if found.len() < keys.len() && placement.may_have_former_homes() {
-            let moves = Moves { remote: self, placement: &placement };
-            // Boxed, so that the future of every other request stays small.
-            Box::pin(moves.find_and_move(&keys, &mut found)).await;
+        if let Placement::Separate(Separate { missing: Some(failure), .. }) = &*placement {
+            for key in keys {
+                found.entry(key).or_insert_with(|| Err(failure.clone()));
+            }
         }
         found
     }

@@ -18,6 +18,7 @@ use tracing::{info, warn};
 use super::Proxy;
 use super::placement::{Placement, RingAnswer};
 use super::server::Server;
+use super::standalone::{Refusal, Standalone};
 use crate::api::http::Failure;
 use crate::server::limits::Reservation;
 
@@ -29,32 +30,53 @@ const PAUSE: Duration = Duration::from_secs(2);
 const PAUSE_WHILE_UNKNOWN: Duration = Duration::from_millis(100);
 
 impl Proxy {
-    /// Asks all servers again and again. Their answers also show which of them are up. Never returns.
-    pub(super) async fn follow_servers(self: Arc<Self>) {
+    /// Asks all servers again and again. Their answers also show which of them are up. Returns only if the proxy must
+    /// end, with the reason.
+    pub(super) async fn follow_servers(self: Arc<Self>) -> String {
         let mut logged_refusals = BTreeSet::new();
+        let mut standalone = Standalone::new(&self);
         loop {
             let current = Arc::clone(&self.placement.borrow());
+            let is_cluster = matches!(*current, Placement::Cluster(_));
             let asked = current.all_servers(&self.servers).into_iter();
             let answers = join_all(asked.map(|server| self.ring_of(server))).await;
 
             let failures = || answers.iter().filter_map(|answer| answer.as_ref().err());
             logged_refusals = log_new_refusals(&logged_refusals, failures());
+            let still_unknown = failures().next().map(unknown_placement);
+            let mut rings: Vec<RingAnswer> = answers.into_iter().flatten().collect();
 
-            // Until a server has said where keys are, clients get an error that quotes a failure of this round.
-            let still_unknown =
-                if current.is_known() { None } else { failures().next().map(unknown_placement) };
-            let rings: Vec<RingAnswer> = answers.into_iter().flatten().collect();
-            // `None` means that the current placement stays.
-            let next = current.updated(&self.servers, &rings).or(still_unknown);
-
-            let is_known = next.as_ref().unwrap_or(&current).is_known();
-            let pause = if is_known { PAUSE } else { PAUSE_WHILE_UNKNOWN };
-            if let Some(next) = next {
-                log_change(&current, &next);
-                self.placement.send_replace(Arc::new(next));
+            // A node that is alone in its cluster is a standalone server. A node without a cluster proves nothing,
+            // because it is about to found or join one.
+            let has_standalone = rings.iter().any(|answer| answer.ring.cluster.is_some());
+            if let Some(cluster) = current.updated(&self.servers, &rings, &self.channels) {
+                if !current.is_known() && self.drained.len() + self.abandoned.len() > 0 {
+                    return "--drain and --abandon are for standalone servers, but these form a cluster. Use kv members remove".into();
+                }
+                self.publish(cluster);
+            } else if has_standalone && !is_cluster {
+                let drained = self.drained.iter().map(|server| self.ring_of(Arc::clone(server)));
+                rings.extend(join_all(drained).await.into_iter().flatten());
+                if let Err(Refusal(reason)) = standalone.follow(&rings).await {
+                    return reason;
+                }
+            } else if !current.is_known()
+                && let Some(unknown) = still_unknown
+            {
+                // Until a server has said where keys are, clients get an error that quotes a failure of this round.
+                self.publish(unknown);
             }
-            sleep(pause).await;
+
+            let is_known = self.placement.borrow().is_known();
+            sleep(if is_known { PAUSE } else { PAUSE_WHILE_UNKNOWN }).await;
         }
+    }
+
+    /// Lets the requests of clients use a placement.
+    pub(super) fn publish(&self, next: Placement) {
+        let next = Arc::new(next);
+        let before = self.placement.send_replace(Arc::clone(&next));
+        log_change(&before, &next);
     }
 
     /// Asks one server for its ring.
@@ -78,7 +100,7 @@ fn reworded_for_operator(failure: Failure, server: &Server) -> Failure {
             "start the proxy with --token-file and a valid token of a user with the role view"
         }
         Code::InsecureConnection => {
-            "let that node accept plain HTTP from it, with --plain-http-from"
+            "start the proxy with https:// before its servers, or let that node accept plain HTTP from it, with --plain-http-from"
         }
         _ => return failure,
     };
@@ -112,7 +134,9 @@ fn unknown_placement(failure: &Failure) -> Placement {
 
 fn log_change(before: &Placement, after: &Placement) {
     match (before, after) {
-        (_, Placement::Unknown(_)) | (Placement::Cluster(_), Placement::Cluster(_)) => {}
+        (_, Placement::Unknown(_))
+        | (Placement::Cluster(_), Placement::Cluster(_))
+        | (Placement::Separate(_), Placement::Separate(_)) => {}
         (_, Placement::Cluster(_)) => info!("the servers are members of a cluster"),
         (_, Placement::Separate(_)) => {
             info!("the servers are standalone, so each stores its own share of the keys");

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use super::Proxy;
 use super::placement::Placement;
-use super::remote::{HOME, RemotePairs};
+use super::remote::RemotePairs;
 use crate::api;
 use crate::api::compat::pairs;
 use crate::api::compat::pairs::Wanted;
@@ -30,6 +30,7 @@ use crate::server::connections::{Handler, Peer};
 use crate::server::limits::{Claim, Class, Client};
 use crate::server::log::AuditLog;
 use crate::server::secure::Security;
+use crate::server::truncate;
 use crate::service::metrics;
 
 /// Answers the requests to a proxy.
@@ -68,9 +69,9 @@ async fn locate(remote: RemotePairs, uri: Uri) -> Result<Response, Failure> {
     // Without a cluster, the proxy works out the key's *home* server itself. But only the servers know whether the
     // client may learn it. So the home gets the request too, and the proxy passes on only a refusal.
     if let Placement::Separate(_) = &*placement {
-        let servers = placement.servers_of(&key, HOME);
+        let servers = placement.servers_of(&key);
         for server in &servers {
-            let answer = remote.call(server, Method::GET, path, Bytes::new()).await;
+            let answer = remote.call(&placement, server, Method::GET, path, Bytes::new()).await;
             if let Ok(answer) = answer
                 && answer.status.is_client_error()
             {
@@ -115,8 +116,13 @@ async fn backup() -> Response {
     Failure::new(Code::InvalidRequest, message).into()
 }
 
-async fn unknown_path() -> Response {
-    let body = json!({ "errors": [{ "error": "invalid_api_key" }] });
+/// Existing clients expect this status and this list of errors.
+async fn unknown_path(uri: Uri) -> Response {
+    let message = format!(
+        "the proxy has no path {}; nothing was changed. It serves /set, /fetch, /query, /locate, /health and /metrics. Send other requests to a node",
+        truncate::input(uri.path())
+    );
+    let body = json!({ "errors": [{ "error": "invalid_api_key" }], "message": message });
     (StatusCode::NOT_IMPLEMENTED, Json(body)).into_response()
 }
 

@@ -12,17 +12,17 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::http::header::HOST;
-use axum::http::{HeaderMap, Method, Request, StatusCode};
+use axum::http::header::{AUTHORIZATION, HOST};
+use axum::http::{HeaderMap, HeaderName, Method, Request, StatusCode};
 use bytes::Bytes;
 use kv_core::model::error::{Code, RequestError};
-use kv_core::primitives::hash;
 use tokio::time::{Instant, timeout_at};
 
+use super::channel::{Channel, exposure};
+use super::placement::address_hash;
 use super::pool::{NoResponse, Pool};
 use crate::api::compat::pairs::ERROR;
 use crate::api::http::error::{ErrorBody, Failure};
-use crate::server::config::normalized;
 use crate::server::limits::{self, Cause, Reservation, Shortage};
 
 /// How long a server may take to answer. It is longer than a node usually waits for other nodes.
@@ -38,6 +38,10 @@ const PERMIT_WAIT: Duration = Duration::from_secs(1);
 /// on every server.
 const SHORT_BYTES: usize = 4 << 10;
 
+/// A node accepts a token in either of these headers.
+pub(super) static TOKEN_HEADERS: [HeaderName; 2] =
+    [AUTHORIZATION, HeaderName::from_static("token")];
+
 /// About how long a server needs for each key of a batch, in microseconds.
 const KEY_MICROS: u64 = 50;
 
@@ -46,9 +50,9 @@ const KEY_MICROS: u64 = 50;
 pub(super) struct Server {
     /// The address, as `HOST:PORT`.
     pub(super) address: String,
-    /// The hash of the address, which decides which keys belong here if there is no cluster. All names of this
-    /// machine, such as `localhost` and `127.0.0.1`, give the same hash.
+    /// The hash of the address, which decides which keys belong here if there is no cluster.
     pub(super) hash: u64,
+    channel: Channel,
     /// The connections to the server.
     pool: Pool,
     /// The `REQUESTS_MAX` permits for requests, which all clients of the proxy share.
@@ -76,10 +80,11 @@ pub(super) struct Cost {
 
 impl Server {
     /// The server at this address.
-    pub(super) fn new(address: String) -> Self {
+    pub(super) fn new(address: String, channel: Channel) -> Self {
         Self {
-            hash: hash::of(normalized(&address).as_bytes()),
+            hash: address_hash(&address),
             address,
+            channel,
             pool: Pool::default(),
             permits: limits::Pool::new(REQUESTS_MAX),
             batches: AtomicU64::new(0),
@@ -100,6 +105,11 @@ impl Server {
         body: Bytes,
         reservation: &Reservation,
     ) -> Result<Answer, Failure> {
+        let has_token = TOKEN_HEADERS.iter().any(|name| headers.contains_key(name));
+        if matches!(self.channel, Channel::PlainWithoutTokens) && has_token {
+            return Err(Failure::new(Code::InsecureConnection, exposure(&self.address)));
+        }
+
         let client = reservation.client();
         let Some(_permit) = self.permits.take_one(client, PERMIT_WAIT).await else {
             reservation.limits().refusals.count(Cause::Overload, client);
@@ -119,8 +129,11 @@ impl Server {
 
         let start = Instant::now();
         let deadline = start + ANSWER_WAIT;
-        let result =
-            timeout_at(deadline, self.pool.send(&self.address, request, reservation)).await;
+        let result = timeout_at(
+            deadline,
+            self.pool.send(&self.address, &self.channel, request, reservation),
+        )
+        .await;
 
         let failure = match result {
             Ok(Ok(response)) => {
@@ -308,8 +321,8 @@ mod tests {
             assert!(!is_answered(server, "/never").await);
             server.refuse_if_silent().is_ok()
         };
-        let slow = Server::new(address.clone());
-        let silent = Server::new(address);
+        let slow = Server::new(address.clone(), Channel::Plain);
+        let silent = Server::new(address, Channel::Plain);
         let other_client = async {
             let mut ticks = interval(SILENCE_MIN / 10);
             while is_answered(&slow, "/").await {

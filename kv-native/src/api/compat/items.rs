@@ -32,7 +32,7 @@ pub(crate) fn routes() -> Routes {
     documented_routes::<ItemsError>([items, peers].concat())
 }
 
-/// Reads the value of a key; the newest one if concurrent writes left several.
+/// Reads the value of a key. If concurrent writes left several, `value` is the newest, and `siblings` has all.
 #[utoipa::path(
     get, path = "/items/{key}", operation_id = "get_item", tag = "items",
     params(("key" = String, Path, description = "1 to 1024 bytes.")),
@@ -45,11 +45,12 @@ pub(crate) fn routes() -> Routes {
 async fn get(app: App, uri: Uri) -> Result<Response, ItemsError> {
     let key = Bytes::from(query::rest_of_path(&uri, "/items/"));
     let read = app.service.eventual().get(key, QuorumOptions::default()).await?;
-    let Some(newest) = read.values.first() else {
+    let values: Vec<&[u8]> = read.values.iter().map(|read| &read.value[..]).collect();
+    let Some(newest) = values.first() else {
         return Err(ItemsError::not_found());
     };
     let siblings = u32::try_from(read.values.len()).unwrap_or(u32::MAX);
-    Ok(json_with_siblings(siblings, Item::new(&newest.value)))
+    Ok(json_with_siblings(siblings, Item::new(newest).with_siblings(&values)))
 }
 
 /// Stores any JSON value under a key.
@@ -147,5 +148,15 @@ mod tests {
         assert_eq!(shown(b"say \"hi\""), r#"{"value":"say \"hi\""}"#);
         assert_eq!(shown(b"\xff\x00"), r#"{"value":"/wA=","encoding":"base64"}"#);
         assert_eq!(shown(b""), r#"{"value":""}"#);
+    }
+
+    #[test]
+    fn siblings_are_shown_only_if_there_are_several() {
+        let shown =
+            |all: &[&[u8]]| serde_json::to_string(&Item::new(all[0]).with_siblings(all)).unwrap();
+        assert_eq!(shown(&[b"1"]), r#"{"value":1}"#);
+        assert_eq!(shown(&[b"1", b"a"]), r#"{"value":1,"siblings":[1,"a"]}"#);
+        let with_bytes = r#"{"value":1,"siblings":[1,"/w=="],"sibling_encodings":[null,"base64"]}"#;
+        assert_eq!(shown(&[b"1", b"\xff"]), with_bytes);
     }
 }

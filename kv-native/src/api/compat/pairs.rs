@@ -9,7 +9,8 @@
 //! of a batch do not fit into memory together, its keys are read in smaller *groups*.
 //!
 //! A failure of some keys does not affect the others: the answer then has the status 206 and names them, and
-//! the header `KV-Error` contains the first reason. If all keys fail because the node is busy, the answer is 503.
+//! the header `KV-Error` contains the first reason. The answer to `/set` has the reason for each key.
+//! If all keys fail because the node is busy, the answer is 503.
 
 mod element;
 mod incoming;
@@ -23,10 +24,10 @@ use axum::body::Body;
 use axum::http::{HeaderName, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use kv_core::model::error::Code;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-pub(crate) use element::{Element, Encoding, Pair};
+pub(crate) use element::{Element, Encoding, Pair, Values};
 use incoming::{Incoming, Refusal};
 pub(crate) use keyspace::routes;
 pub(crate) use listing::{Page, Position, list};
@@ -43,8 +44,8 @@ pub(crate) const ANSWER_BYTES_MAX: usize = 128 << 20;
 /// A group of keys that has taken less memory than this, in bytes, is followed by a larger one.
 const SMALL_GROUP_BYTES: u64 = 2 << 20;
 
-/// The value of each key after a read, or why the key could not be read. A key without a value has no entry.
-pub(crate) type Found = BTreeMap<Element, Result<Element, Failure>>;
+/// The values of each key after a read, or why the key could not be read. A key without a value has no entry.
+pub(crate) type Found = BTreeMap<Element, Result<Values, Failure>>;
 
 /// The place where the pairs are stored. Its methods are given only valid elements.
 pub(crate) trait PairStore: Send + Sync {
@@ -73,15 +74,11 @@ pub(crate) async fn set(store: &impl PairStore, body: Body) -> Result<Response, 
     loop {
         match incoming.next().await {
             Ok(Some(pairs)) => {
-                let failed_before = outcome.keys_failed.len();
+                let failed_before = outcome.failed_bytes;
                 outcome.put(store, pairs).await;
 
-                // The failed keys stay in memory, because the answer names them.
-                let failed_bytes = outcome.keys_failed[failed_before..]
-                    .iter()
-                    .map(|key| json(key).len() as u64)
-                    .sum();
-                incoming.release(with_copies(failed_bytes));
+                // The failed keys and their reasons stay in memory, because the answer names them.
+                incoming.release(with_copies(outcome.failed_bytes - failed_before));
             }
             Ok(None) => return outcome.answer(),
             Err(refusal) => return Err(outcome.failure_after_partial_list(&refusal)),
@@ -102,6 +99,27 @@ struct Outcome {
     /// Why the first key failed.
     #[serde(skip)]
     failure: Option<Failure>,
+    /// Why the keys have failed. Each failed key is under one reason.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    reasons: Vec<Reason>,
+    /// The position in `reasons` of each message.
+    #[serde(skip)]
+    positions: BTreeMap<String, usize>,
+    /// About how many bytes the failures take in the answer.
+    #[serde(skip)]
+    failed_bytes: u64,
+}
+
+/// Why some keys were not stored.
+#[derive(Serialize, Deserialize, ToSchema)]
+#[schema(as = SetReason)]
+pub(crate) struct Reason {
+    /// What happened and what to do.
+    pub(crate) error: String,
+    /// The stable name of the cause.
+    #[schema(value_type = String, example = "value_too_large")]
+    pub(crate) code: Code,
+    pub(crate) keys: Vec<Element>,
 }
 
 impl Outcome {
@@ -109,7 +127,7 @@ impl Outcome {
     async fn put(&mut self, store: &impl PairStore, pairs: Vec<Pair>) {
         let mut keys = Vec::new();
         let mut latest = BTreeMap::new();
-        for Pair { key, value } in pairs {
+        for Pair { key, value, .. } in pairs {
             match key.why_invalid().or_else(|| value.why_invalid()) {
                 Some(reason) => self.fail(key, invalid(reason)),
                 None => {
@@ -119,7 +137,8 @@ impl Outcome {
             }
         }
 
-        let latest = latest.into_iter().map(|(key, value)| Pair { key, value });
+        let latest =
+            latest.into_iter().map(|(key, value)| Pair { key, value, siblings: Vec::new() });
         let failed = store.put(latest.collect()).await;
         for key in keys {
             match failed.get(&key) {
@@ -133,6 +152,17 @@ impl Outcome {
         if failure.is_unknown() {
             self.keys_unknown.push(key.clone());
         }
+
+        let position = *self.positions.entry(failure.message().into()).or_insert_with(|| {
+            let error = failure.message().to_owned();
+            self.failed_bytes += error.len() as u64;
+            self.reasons.push(Reason { error, code: failure.code(), keys: Vec::new() });
+            self.reasons.len() - 1
+        });
+        self.reasons[position].keys.push(key.clone());
+
+        // The answer names the key twice.
+        self.failed_bytes += 2 * json(&key).len() as u64;
         self.keys_failed.push(key);
         self.failure.get_or_insert(failure);
     }
@@ -279,11 +309,15 @@ impl Rows {
                 self.has_read_any_key = true;
             }
 
+            let siblings = match (&value, self.wanted) {
+                (Ok(Some(values)), Wanted::Values) => &values.siblings[..],
+                _ => &[],
+            };
             let is_too_large =
                 value.as_ref().is_err_and(|failure| failure.code() == Code::BodyTooLarge);
             let value = match (value, self.wanted) {
                 (Ok(value), Wanted::Presence) => Shown::Presence(value.is_some()),
-                (Ok(Some(value)), Wanted::Values) => Shown::Value(value),
+                (Ok(Some(values)), Wanted::Values) => Shown::Value(&values.newest),
                 (Ok(None), Wanted::Values) => Shown::Absent(NoValue {}),
                 (Err(_), _) if is_too_large && keys.len() > 1 => return Ok(added),
                 // The value does not fit even when it is read alone, so the whole request fails.
@@ -302,7 +336,7 @@ impl Rows {
                 self.text.push(b',');
             }
             // Writing to memory cannot fail.
-            let _ = serde_json::to_writer(&mut self.text, &Row { key, value });
+            let _ = serde_json::to_writer(&mut self.text, &Row { key, value, siblings });
 
             // The store limits the size of the values, but a key that is asked for many times repeats its value.
             if self.text.len() > ANSWER_BYTES_MAX {
@@ -334,6 +368,9 @@ pub(crate) fn answer_too_large() -> Failure {
 struct Row<'a> {
     key: &'a Element,
     value: Shown<'a>,
+    /// If concurrent writes have left several values: all of them, newest first.
+    #[serde(skip_serializing_if = "<[Element]>::is_empty")]
+    siblings: &'a [Element],
 }
 
 #[derive(Serialize, ToSchema)]

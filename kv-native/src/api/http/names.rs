@@ -51,6 +51,9 @@ pub(crate) const PROXY: HeaderName = HeaderName::from_static("kv-proxy");
 /// the node can believe the value without proof.
 pub(crate) const REMOTE: &str = "remote";
 
+/// The tag of the list of servers by which a proxy has chosen this standalone node for a request.
+pub(crate) const SERVER_LIST: HeaderName = HeaderName::from_static("kv-server-list");
+
 /// The path at which clients open a WebSocket.
 pub(crate) const SOCKET: &str = "/v1/socket";
 

@@ -19,6 +19,13 @@ pub(super) struct Item<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     encoding: Option<&'static str>,
+    /// If concurrent writes have left several values: all of them, newest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(value_type = Vec<Value>)]
+    siblings: Vec<StoredValue<'a>>,
+    /// If a sibling is neither JSON nor text: `base64` for each such sibling, and null for the others.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    sibling_encodings: Vec<Option<&'static str>>,
 }
 
 /// The value to store.
@@ -70,12 +77,29 @@ pub(super) struct Confirmation {
 
 impl<'a> Item<'a> {
     pub(super) fn new(stored: &'a [u8]) -> Self {
-        match std::str::from_utf8(stored) {
-            Ok(_) => Self { value: StoredValue::new(stored), encoding: None },
-            Err(_) => Self {
-                value: StoredValue::Text(STANDARD.encode(stored).into()),
-                encoding: Some("base64"),
-            },
+        let is_text = std::str::from_utf8(stored).is_ok();
+        let value = if is_text {
+            StoredValue::new(stored)
+        } else {
+            StoredValue::Text(STANDARD.encode(stored).into())
+        };
+        let encoding = if is_text { None } else { Some("base64") };
+        Self { value, encoding, siblings: Vec::new(), sibling_encodings: Vec::new() }
+    }
+
+    /// Adds all values of the key, if there are several.
+    pub(super) fn with_siblings(mut self, all: &[&'a [u8]]) -> Self {
+        if all.len() < 2 {
+            return self;
         }
+
+        for sibling in all.iter().map(|stored| Self::new(stored)) {
+            self.siblings.push(sibling.value);
+            self.sibling_encodings.push(sibling.encoding);
+        }
+        if self.sibling_encodings.iter().all(Option::is_none) {
+            self.sibling_encodings.clear();
+        }
+        self
     }
 }

@@ -60,6 +60,37 @@ pub(crate) struct Pair {
     pub(crate) key: Element,
     /// The value's encoding may differ from that of the key.
     pub(crate) value: Element,
+    /// In a listing, if concurrent writes have left several values: all of them, newest first. `/set` ignores it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) siblings: Vec<Element>,
+}
+
+/// What a read shows of a key that has a value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Values {
+    pub(crate) newest: Element,
+    /// All values, newest first, if there are several. Otherwise empty.
+    pub(crate) siblings: Vec<Element>,
+}
+
+impl Values {
+    /// Shows the stored values of a key, of which the newest comes first. `None` if there are none.
+    pub(crate) fn of<'a>(stored: impl Iterator<Item = &'a Bytes>) -> Option<Self> {
+        let mut all: Vec<Element> = stored.map(|value| Element::of_value(value)).collect();
+        if all.len() > 1 {
+            return Some(Self { newest: all[0].clone(), siblings: all });
+        }
+        Some(Self { newest: all.pop()?, siblings: Vec::new() })
+    }
+
+    /// Stands for the values of a key if only its presence matters.
+    pub(crate) fn present() -> Self {
+        Self { newest: Element::string(String::new()), siblings: Vec::new() }
+    }
+
+    pub(crate) fn with_key(self, key: Element) -> Pair {
+        Pair { key, value: self.newest, siblings: self.siblings }
+    }
 }
 
 impl Element {

@@ -150,6 +150,8 @@ struct ListParser<T> {
     /// How many objects around the current position are open.
     depth: u32,
     in_string: bool,
+    /// Whether the position is in the list of a pair's siblings.
+    in_siblings: bool,
     /// Whether the last character was a backslash that escapes the next one.
     escaped: bool,
 }
@@ -171,6 +173,7 @@ impl<T> Default for ListParser<T> {
             parsed_count: 0,
             depth: 0,
             in_string: false,
+            in_siblings: false,
             escaped: false,
         }
     }
@@ -206,13 +209,17 @@ impl<T: DeserializeOwned> ListParser<T> {
                         self.parse_element()?;
                     }
                 }
-                // Keys, values and pairs are objects without lists, so a bracket within an element is an error.
-                (Position::Inside, b'[' | b']') => {
-                    return Err(malformed(format!(
-                        "element {} contains a list",
-                        self.parsed_count + 1
-                    )));
+                // A pair from a listing may have siblings, and a client may store that listing as it is.
+                (Position::Inside, b'[') if self.depth == 1 && !self.in_siblings => {
+                    self.unfinished.extend_from_slice(&chunk[start..at]);
+                    start = at;
+                    self.begin_siblings()?;
                 }
+                (Position::Inside, b']') if self.depth == 1 && self.in_siblings => {
+                    self.in_siblings = false
+                }
+                // Otherwise, keys, values and pairs are objects without lists, so a bracket within one is an error.
+                (Position::Inside, b'[' | b']') => return Err(self.unexpected_list()),
                 (Position::Inside, b'"') => self.in_string = true,
                 (Position::Inside, b'{') => self.depth += 1,
                 (Position::Inside, b'}') => self.depth = self.depth.saturating_sub(1),
@@ -230,6 +237,17 @@ impl<T: DeserializeOwned> ListParser<T> {
             return Err(Refusal { code: Code::ValueTooLarge, message });
         }
         Ok(())
+    }
+
+    /// Accepts a list if the text of the element so far ends with the name of the field `siblings`.
+    fn begin_siblings(&mut self) -> Result<(), Refusal> {
+        let name = self.unfinished.trim_ascii_end().strip_suffix(b":").map(<[u8]>::trim_ascii_end);
+        self.in_siblings = name.is_some_and(|name| name.ends_with(br#""siblings""#));
+        if self.in_siblings { Ok(()) } else { Err(self.unexpected_list()) }
+    }
+
+    fn unexpected_list(&self) -> Refusal {
+        malformed(format!("element {} contains a list", self.parsed_count + 1))
     }
 
     /// Tracks escapes within a string, and notices its closing quote.
@@ -310,6 +328,21 @@ mod tests {
         let pair =
             r#"[{"key":{"encoding":"string","data":""},"value":{"encoding":"binary","data":"1"}}]"#;
         assert_eq!(parsed::<Pair>(pair, 7).map(|pairs| pairs.len()), Ok(1));
+    }
+
+    #[test]
+    fn the_only_list_in_a_pair_is_that_of_its_siblings() {
+        let element = r#"{"encoding":"string","data":"a"}"#;
+        let pair = |key: &str, siblings: &str| {
+            format!(r#"[{{"key":{key},"value":{element},"siblings" : [{siblings}]}}]"#)
+        };
+        let list = r#"["string","a"]"#;
+        for chunk in [1, 1_000] {
+            let pairs = parsed::<Pair>(&pair(element, &format!("{element},{element}")), chunk);
+            assert_eq!(pairs.unwrap()[0].siblings.len(), 2);
+            assert!(parsed::<Pair>(&pair(list, element), chunk).is_err());
+            assert!(parsed::<Pair>(&pair(element, list), chunk).is_err());
+        }
     }
 
     #[test]

@@ -11,13 +11,14 @@ use axum::Json;
 use axum::body::Body;
 use axum::http::Uri;
 use axum::response::Response;
+use bytes::Bytes;
 use futures_util::future::join_all;
 use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::request::eventual::ScanRequest;
 
 use super::{
     ANSWER_BYTES_MAX, Element, Found, KeyOwners, Outcome, Page, Pair, PairStore, Position, Row,
-    Wanted, answer_too_large, read_failure,
+    Values, Wanted, answer_too_large, read_failure,
 };
 use crate::api::http::App;
 use crate::api::http::error::{ErrorBody, Failure};
@@ -142,13 +143,16 @@ impl Keyspace {
         key: Element,
         key_count: usize,
         total: &ValueTotal,
-    ) -> Option<(Element, Result<Element, Failure>)> {
+    ) -> Option<(Element, Result<Values, Failure>)> {
         let value = match self.bulk.get(key.to_key(), key_count).await {
+            Ok(Read { values, .. }) if values.is_empty() => return None,
+            Ok(_) if self.drops_values => Ok(Values::present()),
             Ok(Read { values, .. }) => {
-                // This API has no siblings, so it shows only the newest value, which comes first.
-                let newest = &values.first()?.value;
-                let shown = if self.drops_values { &[] } else { &newest[..] };
-                total.add(shown.len()).map(|()| Element::of_value(shown))
+                let stored = values.iter().map(|read| &read.value);
+                match total.add(stored.clone().map(Bytes::len).sum()) {
+                    Ok(()) => Ok(Values::of(stored)?),
+                    Err(failure) => Err(failure),
+                }
             }
             Err(error) if lacks_memory_for_reply(&error) => {
                 Err(read_failure(&Shortage::TooLarge.into()))
@@ -218,7 +222,7 @@ impl PairStore for Keyspace {
         // Other APIs can store keys of arbitrary bytes. A key that no element can express is left out.
         let pairs = page.records.iter().filter_map(|record| {
             let key = Element::of_key(&record.key)?;
-            Some(Pair { key, value: Element::of_value(&record.values.first()?.value) })
+            Some(Values::of(record.values.iter().map(|read| &read.value))?.with_key(key))
         });
         let next = page.next.map(|key| Position { after: Some(key), ..Position::default() });
         Ok(Page { pairs: pairs.collect(), next })
