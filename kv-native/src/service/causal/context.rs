@@ -171,7 +171,8 @@ mod tests {
         let mut both = after_write_of(0);
         both.merge(&after_write_of(1));
         assert_eq!(merge(format!("{first}, {second}")), Ok(both));
-        assert_eq!(merge(format!("{first},{}", &second[1..])), Err(InvalidContext::OtherCluster));
+        let foreign = encode_and_sign(&after_write_of(1), ClusterId(8), &own);
+        assert_eq!(merge(format!("{first},{foreign}")), Err(InvalidContext::OtherCluster));
         assert_eq!(merge(format!("{first},")), Err(InvalidContext::Unsigned));
         assert_eq!(merge(vec![first; 1_000].join(",")), Err(InvalidContext::TooLarge));
     }
