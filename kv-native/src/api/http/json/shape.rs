@@ -9,9 +9,11 @@ use memchr::memchr2;
 /// A string of more bytes than this is *long*. No name, number, id or context is.
 const SHORT_STRING_BYTES_MAX: usize = 64 << 10;
 
-/// The fields that may have a long string, in all APIs. Each takes a string wherever it is known.
-const LONG_FIELDS: [&[u8]; 7] =
-    [b"key", b"prefix", b"start", b"end", b"value", b"value_base64", b"data"];
+/// The fields of `/v1` that may have a long string. Each takes a string wherever it is known.
+const LONG_FIELDS: [&[u8]; 6] = [b"key", b"prefix", b"start", b"end", b"value", b"value_base64"];
+
+/// The same for the pairs API, in which `key` and `value` are objects.
+const LONG_FIELDS_OF_PAIRS: [&[u8]; 1] = [b"data"];
 
 /// How deep the operations of a batch are: in a list, in an object.
 const OPERATION_DEPTH: usize = 3;
@@ -34,7 +36,12 @@ pub(crate) struct Shape {
 }
 
 impl Shape {
+    /// Measures a body of `/v1`.
     pub(crate) fn of(json: &[u8]) -> Self {
+        Self::with_long_fields(json, &LONG_FIELDS)
+    }
+
+    fn with_long_fields(json: &[u8], long_fields: &[&[u8]]) -> Self {
         let mut shape = Self::default();
         let mut depth = 0_usize;
         // The latest string, and the name of the field whose value begins next.
@@ -47,7 +54,7 @@ impl Shape {
             match byte {
                 b'"' => {
                     (string, rest) = split_string(following);
-                    let may_be_long = field.is_some_and(|name| LONG_FIELDS.contains(&name));
+                    let may_be_long = field.is_some_and(|name| long_fields.contains(&name));
                     if string.len() > SHORT_STRING_BYTES_MAX && !may_be_long {
                         shape.has_misplaced_long_string = true;
                     }
@@ -89,9 +96,12 @@ impl Shape {
     }
 }
 
-/// Like [`Shape::check_strings`], for a parser that builds no tree and no lists. A short text is not even read.
+/// Like [`Shape::check_strings`], for an element of the pairs API. A short text is not even read.
 pub(crate) fn check_strings(json: &[u8]) -> Result<(), String> {
-    if json.len() <= SHORT_STRING_BYTES_MAX { Ok(()) } else { Shape::of(json).check_strings() }
+    if json.len() <= SHORT_STRING_BYTES_MAX {
+        return Ok(());
+    }
+    Shape::with_long_fields(json, &LONG_FIELDS_OF_PAIRS).check_strings()
 }
 
 /// Splits the text after an opening quote into the string's contents, and what follows its closing quote.
