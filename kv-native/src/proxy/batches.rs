@@ -127,7 +127,8 @@ pub(super) fn is_same_everywhere(failure: &Failure) -> bool {
     failure.status().is_client_error() && failure.code() != Code::InsecureConnection
 }
 
-/// Parses the answer to a read. `value_of` gets the value and the siblings of a row, and returns `None` for an absent key.
+/// Parses the answer to a read. `value_of` gets the value and the siblings of a row, and returns `None`
+/// for an absent key.
 fn parse_rows<T: DeserializeOwned>(
     answer: &Answer,
     value_of: impl Fn(T, Vec<Element>) -> Option<Values>,

@@ -1,8 +1,8 @@
 //! The list that standalone servers remember, and what a proxy must do before it may serve their keys.
 //!
-//! The home of a key depends on the list of servers, so all proxies must use one list, and each key must be at its home.
-//! Each server therefore stores the [`ServerList`]. A change has three steps, each of which is complete on all servers
-//! before the next begins:
+//! The home of a key depends on the list of servers, so all proxies must use one list, and each key must be at its
+//! home. Each server therefore stores the [`ServerList`]. A change has three steps, each of which is complete on all
+//! servers before the next begins:
 //!
 //! 1. The proxy stores the new list as *moving*. The servers then refuse all requests of clients through any proxy.
 //! 2. It moves each key home.

@@ -4,8 +4,8 @@
 //! request. A node of another cluster refuses such a request, and the client passes over that node.
 //!
 //! A restore from a backup, or a merge, puts another cluster at the same addresses. The client *follows* to that
-//! cluster if no address leads to the old one, most lead to the new one, and one of those has led to the old one. A mere
-//! failure of nodes never meets the last condition, and one emptied node of several never meets the second.
+//! cluster if no address leads to the old one, most lead to the new one, and one of those has led to the old one. A
+//! mere failure of nodes never meets the last condition, and one emptied node of several never meets the second.
 
 use std::sync::{Arc, Mutex};
 
