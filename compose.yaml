@@ -51,7 +51,7 @@ services:
     image: kv
     profiles: ["proxy"]
     restart: unless-stopped
-    command: ["proxy", "--listen", "0.0.0.0:8080", "--allow-host", "proxy,${COMPOSE_PROJECT_NAME}-proxy-1", "a:7101", "b:7101", "c:7101"]
+    command: ["proxy", "--listen", "0.0.0.0:8080", "--allow-host", "proxy,${COMPOSE_PROJECT_NAME}-proxy-1", "http://a:7101", "http://b:7101", "http://c:7101"]
     environment: { KV_PLAIN_HTTP_FROM: private }
     ports: ["127.0.0.1:8080:8080"]
     healthcheck:
