@@ -9,8 +9,10 @@
 mod backup;
 mod check;
 mod client;
+mod files;
 mod help;
 mod init;
+mod input;
 mod mgmt;
 mod open_node;
 mod outdated_restart;
@@ -23,6 +25,7 @@ mod run_node;
 mod sandbox;
 mod simulate;
 mod spellings;
+mod state;
 mod storage;
 mod table;
 
@@ -79,7 +82,7 @@ enum Command {
     Get {
         #[command(flatten)]
         key: KeyArgs,
-        /// Read from any replica, which may return a stale value (strong only)
+        /// Read from any replica, which may return a stale value (strong and causal only)
         #[arg(long)]
         stale: bool,
         /// Print the value that the key had at this revision (strong only)
@@ -114,18 +117,20 @@ enum Command {
     Watch(WatchArgs),
     /// Print the keys with a prefix as JSON lines, for kv import
     ///
-    /// The lines keep binary keys, lifetimes and siblings. Like a scan, they are not a snapshot; kv backup makes one.
+    /// The lines name their keyspace, and keep binary keys, lifetimes and siblings. Like a scan, they are not a
+    /// snapshot; kv backup makes one. In causal, all replicas must answer.
     Export(PrefixArgs),
     /// Write the keys in JSON lines, such as {"key": "a", "value": "b"} or those of kv export
     ///
-    /// Each line replaces the values of its key. If a node fails, the command repeats its last writes at another. It
-    /// stops at the first bad line, and can safely be repeated.
+    /// Replacing a key's present value by another needs a confirmation or --yes. A file is checked before anything
+    /// is written; a pipe is written up to its first bad line. If a node fails, the command repeats its last writes
+    /// at another. It can safely be repeated.
     Import(ImportArgs),
     /// Carry out a transaction in the strong keyspace, and print its results as JSON
     ///
     /// Example: {"if": [{"key": "a", "version": 0}], "then": [{"put": {"key": "a", "value": "b"}}],
     /// "else": [{"get": {"key": "a"}}]}. The exit code is 0 for both branches; "succeeded" in the
-    /// output says which one was carried out.
+    /// output says which one was carried out. Keys are written as for kv put, or in key_base64.
     Txn {
         #[command(flatten)]
         target: TargetArgs,
@@ -176,12 +181,15 @@ enum Command {
     ///
     /// To found a new cluster from a backup instead, with its settings and users, use kv node --restore.
     ///
-    /// Replaces the values of existing keys, and brings deleted keys back. Keys that are not in the backup
-    /// stay as they are, and so do settings, members, users and roles. If the backup is of another cluster,
+    /// If the cluster has keys, the command says how many it would replace or bring back, and asks first. Keys
+    /// that are not in the backup stay as they are, and so do settings, members, users and roles. If the backup is of another cluster,
     /// strong skips that cluster's revisions, and its history is discarded. You can safely repeat the command.
     Restore {
         #[command(flatten)]
         target: TargetArgs,
+        /// Do not ask for confirmation
+        #[arg(long)]
+        yes: bool,
         /// Folder or file with the backup, or - for standard input
         #[arg(value_parser = backup_path())]
         dir: PathBuf,
@@ -432,7 +440,7 @@ fn run(command: Command, page: &'static include_dir::Dir<'static>) -> Result<(),
         Command::Compact(target) => client::compact(&target),
         // With `--metadata`, `shard` is `None`, which stands for the metadata group.
         Command::Trust { target, shard, .. } => client::trust(&target, shard),
-        Command::Restore { target, dir } => backup::import(&target, &dir),
+        Command::Restore { target, dir, yes } => backup::import(&target, &dir, yes),
         Command::Settings { target, words } => client::settings(&target, &words),
         Command::Secret { file } => secret(file.as_deref()),
         Command::Init(args) => init::run(&args),
@@ -467,7 +475,10 @@ fn completions(shell: Shell) -> Result<(), Exit> {
 /// Runs `kv secret`.
 fn secret(file: Option<&Path>) -> Result<(), Exit> {
     let (printed, created) = secure::create_secret(file).map_err(Exit::misuse)?;
-    let Some(file) = file else { return report(&json!({ "secret": printed.trim() }), &printed) };
+    let Some(file) = file else {
+        files::make_output_private();
+        return report(&json!({ "secret": printed.trim() }), &printed);
+    };
 
     let file = file.display().to_string();
     let message = if created {

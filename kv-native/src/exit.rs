@@ -127,15 +127,12 @@ impl Exit {
 
     /// Whether no node has answered.
     pub(crate) fn is_unanswered(&self) -> bool {
-        self.details
-            .get("code")
-            .is_some_and(|code| code == "no_connection" || code == "no_response")
+        self.has_code("no_connection") || self.has_code("no_response")
     }
 
-    /// Whether the message already says how much the command has changed. That is so for a partial failure, and for any
-    /// failure of a command that writes many keys. Such a command adds the field `unknown_keys`.
-    pub(crate) fn tells_what_is_written(&self) -> bool {
-        self.kind == Kind::Partial || self.details.contains_key("unknown_keys")
+    /// Whether a node or the client has given this code as the cause.
+    pub(crate) fn has_code(&self, code: &str) -> bool {
+        self.details.get("code").is_some_and(|found| found == code)
     }
 
     /// Changes the kind, unless a signal ended the command.
@@ -241,7 +238,7 @@ mod tests {
                 (Code::UnknownPath | Code::MethodNotAllowed | Code::Internal, _) => Kind::Failed,
                 (Code::Compacted, _) => Kind::Missed,
                 (Code::DiskFull, _) => Kind::Full,
-                (Code::BodyTimeout, _) | (_, 500..) => Kind::Unavailable,
+                (Code::BodyTimeout | Code::OtherCluster, _) | (_, 500..) => Kind::Unavailable,
                 (Code::TooManyLogins, _) | (_, 401 | 403) => Kind::Denied,
                 (_, 404) => Kind::NotFound,
                 (_, 409 | 412) => Kind::Conflict,

@@ -8,6 +8,9 @@ use std::sync::OnceLock;
 /// The environment variables that configure `kv`, besides those that begin with `KV_` or `DKV_`.
 const ALIASES: [&str; 5] = ["PORT", "SOCKET_ADDRESS", "VIEW", "SHARD_COUNT", "SHARD_FORMAT"];
 
+/// Where commands keep their state unless a test sets `KV_HOME`, instead of the user's home folder.
+const STATE_HOME: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/test-state");
+
 /// How a program has ended.
 #[derive(Debug)]
 pub struct Ran {
@@ -131,6 +134,8 @@ pub fn command_of<S: AsRef<str>>(program: &Path, arguments: &[S]) -> Command {
             command.env_remove(name);
         }
     }
+
+    command.env("XDG_STATE_HOME", STATE_HOME);
 
     // A small memory budget has no room for eight threads.
     let has_budget = arguments.iter().any(|argument| argument.as_ref().starts_with("--memory"));

@@ -46,11 +46,13 @@ pub struct Terminal {
 }
 
 impl Terminal {
-    /// Starts a shell in a folder. Its only variables are `PATH`, and `KV` with the path of the program.
+    /// Starts a shell in a folder. Its only variables are `PATH`, `KV` with the path of the program, and
+    /// `XDG_STATE_HOME`, which keeps commands out of the user's home folder.
     pub fn open(shell: &mut Command, folder: &Path) -> Self {
         let output = Log(folder.join("terminal"));
         let path = std::env::var_os("PATH").unwrap_or_default();
         shell.env_clear().env("PATH", path).env("KV", kv_path()).current_dir(folder);
+        shell.env("XDG_STATE_HOME", folder.join(".state"));
 
         // In a process group of its own, the shell can be killed together with its jobs.
         shell.stdin(Stdio::piped()).process_group(0);

@@ -17,7 +17,11 @@ const KEYS: [&str; 6] = [PLAIN, CART, DELETED, STRONG, LEASE, DELETED_STRONG];
 /// Runs `kv backup` or `kv restore`, which must end with this code. Returns the message.
 #[track_caller]
 fn transfer(node: &NodeProcess, name: &str, folder: &Path, code: i32) -> String {
-    node.command(&[name]).arg(folder).run().message(code)
+    node.command(&[name])
+        .args((name == "restore").then_some("--yes"))
+        .arg(folder)
+        .run()
+        .message(code)
 }
 
 /// The value of a key; in base64 and newest first if there are several.

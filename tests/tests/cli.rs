@@ -2,10 +2,13 @@
 
 mod failed_nodes;
 mod failover;
+mod files;
 mod json;
 pub(crate) mod lost_responses;
 mod many_keys;
 mod options;
+mod remembering;
+mod replacing;
 pub(crate) mod scripted_node;
 mod transcript;
 

@@ -39,6 +39,7 @@ fn run<'a>(commands: impl Iterator<Item = &'a str>) -> String {
     let mut shell = Command::new("sh");
     shell.args(["-c", SCRIPT, "sh"]).args(commands).current_dir(&folder).process_group(0);
     shell.env_clear().env("PATH", path).env("KV_SANDBOX_PORT", free_ports(10).to_string());
+    shell.env("KV_HOME", folder.path().join("home"));
     shell.stdin(Stdio::null()).stdout(File::create(&output).unwrap());
     let mut shell = shell.spawn().unwrap();
     let _ = retry(DEADLINE, || shell.try_wait().unwrap().ok_or(()));

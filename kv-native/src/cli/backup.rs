@@ -10,6 +10,7 @@
 //! also be one [stream].
 
 mod create;
+mod forecast;
 mod import;
 mod manifest;
 mod pages;

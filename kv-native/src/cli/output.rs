@@ -17,7 +17,7 @@ use rustix::io::retry_on_intr;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::Exit;
+use super::{Exit, input};
 
 /// Whether `--json` was given. Like the two streams, it belongs to the whole process.
 static JSON: AtomicBool = AtomicBool::new(false);
@@ -101,8 +101,9 @@ pub(crate) fn ask_to_continue(question: &str, is_preapproved: bool) -> Result<()
     }
 
     say(&format!("{question} Type yes to continue:"));
-    let mut line = String::new();
-    io::stdin().read_line(&mut line).map_err(|error| Exit::failed(error.to_string()))?;
+    let line = input::read_line(io::stdin().lock()).map_err(|error| {
+        Exit::failed(format!("the answer cannot be read: {error}; nothing was changed"))
+    })?;
     if line.trim() == "yes" { Ok(()) } else { Err(Exit::failed("nothing was changed")) }
 }
 

@@ -106,7 +106,11 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Exit> {
         ))
     };
     let copy = save_copy(&args.dir, &disk, "before-recovery").map_err(no_copy)?;
-    survivor.recover(&keep, entropy, &mut disk).map_err(failed)?;
+    survivor.recover(&keep, entropy, &mut disk).map_err(|error| {
+        failed(error)
+            .into_kind(Kind::Partial)
+            .also(&format!("its earlier state is in {}", copy.display()))
+    })?;
     let message = format!(
         "recovered {name}; start it, and the members that you have kept. Its earlier state is in {}, which you can delete once the cluster works",
         copy.display()

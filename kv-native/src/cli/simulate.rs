@@ -8,7 +8,7 @@
 mod search;
 mod totals;
 
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::{Duration, Instant};
@@ -22,10 +22,11 @@ use kv_sim::{SimConfig, Workload};
 use rustix::fs::{Access, access};
 use serde_json::json;
 
+use super::files::OutputFile;
 use super::{Exit, is_json, json_line, output, replay, report};
 use crate::units;
 use search::Progress;
-use totals::Totals;
+use totals::{REPORT, Totals};
 
 /// Options of `kv sim`.
 #[derive(Args, Clone, Debug)]
@@ -122,6 +123,9 @@ pub(crate) fn run(args: &SimArgs) -> Result<(), Exit> {
         ..Plan::default()
     };
     check_arguments(args)?;
+    let check =
+        |path| OutputFile::check(path, &REPORT).map_err(|exit| exit.advise("No run was started"));
+    let report_file = args.report.as_deref().map(check).transpose()?;
     if args.trace {
         return run_one(args, &plan);
     }
@@ -152,22 +156,17 @@ pub(crate) fn run(args: &SimArgs) -> Result<(), Exit> {
     bar.finish_and_clear();
 
     // The report is written even if the search has failed, or was interrupted.
-    let is_complete = matches!(ended, Ok(None));
-    let written = write_report(args, &totals, is_complete);
+    let interrupted = if matches!(ended, Ok(None)) { None } else { Some(args.seeds) };
+    let written = match report_file {
+        Some(file) => file.write(totals.report(interrupted).as_bytes()),
+        None => Ok(()),
+    };
     let signal = ended?;
 
     // If both the result and the writing of the report are errors, the message names both.
     print_result(&totals, start.elapsed(), signal)
         .map_err(|exit| exit.and(written.as_ref().err()))?;
     written
-}
-
-/// Writes the file of `--report`, if one was given.
-fn write_report(args: &SimArgs, totals: &Totals, is_complete: bool) -> Result<(), Exit> {
-    let Some(file) = &args.report else { return Ok(()) };
-    let interrupted = if is_complete { None } else { Some(args.seeds) };
-    fs::write(file, totals.report(interrupted))
-        .map_err(|error| Exit::misuse(format!("cannot write {}: {error}", file.display())))
 }
 
 /// Prints a message above the progress bar, unless it is empty.
@@ -232,13 +231,6 @@ fn check_arguments(args: &SimArgs) -> Result<(), Exit> {
         writable.map_err(|error| {
             let folder = folder.display();
             Exit::misuse(format!("cannot write to {folder}: {error}; no run was started"))
-        })?;
-    }
-    if let Some(file) = &args.report {
-        // Appending tests the path without erasing an earlier report.
-        let opened = OpenOptions::new().create(true).append(true).open(file);
-        opened.map_err(|error| {
-            Exit::misuse(format!("cannot write {}: {error}; no run was started", file.display()))
         })?;
     }
     Ok(())

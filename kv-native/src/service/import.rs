@@ -2,19 +2,22 @@
 //!
 //! Many keys are written at once, so that they share syncs. One key may have several writes, which must be next to each
 //! other in the list. They are carried out in order, up to the first that fails. The caller learns the index of that
-//! write in the list.
+//! write in the list. Siblings are checked against the limits first, so that a key does not lose its values for a part
+//! of them.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use kv_core::model::error::RequestError;
+use kv_core::model::error::{Conflict, RequestError};
 use kv_core::model::request::causal::Access;
 use kv_core::model::request::eventual::{
     BATCH_KEYS_MAX, Basis, EventualRequest, KeyWrite, QuorumOptions,
 };
 use kv_core::model::request::strong::{Action, Condition, WriteOperation};
+use kv_core::model::request::{SIBLINGS_BYTES_MAX, check_sizes};
+use kv_core::model::settings::{Setting, Settings};
 use kv_core::model::time::Micros;
 use kv_core::model::version::Context;
 
@@ -108,8 +111,37 @@ impl Eventual<'_> {
         {
             return failures;
         }
+
+        if !has_several_keys
+            && let Some(&first) = indexes.first()
+            && let Err(error) = check_siblings(
+                &writes[first..first + indexes.len()],
+                &self.service.status().settings,
+            )
+        {
+            return Failures::from([(first, error.into())]);
+        }
         key_by_key(writes, indexes, |index| write_together(&[index])).await
     }
+}
+
+/// Refuses the writes of one key if a limit would stop them among the siblings.
+fn check_siblings(writes: &[ImportWrite], settings: &Settings) -> Result<(), RequestError> {
+    let size = |write: &ImportWrite| write.value.as_ref().map_or(0, Bytes::len);
+
+    // Each group begins with a write that replaces all values.
+    for group in writes.chunk_by(|_, next| next.is_sibling).filter(|group| group.len() > 1) {
+        for write in group {
+            check_sizes(&write.key, size(write) as u64, settings)?;
+        }
+
+        let siblings = group.len() as u64;
+        let bytes: usize = group.iter().map(size).sum();
+        if settings.get(Setting::SiblingsMax) < siblings || SIBLINGS_BYTES_MAX < bytes {
+            return Err(Conflict::TooManySiblings { siblings }.into());
+        }
+    }
+    Ok(())
 }
 
 /// A batch of `eventual` that may take more writes.

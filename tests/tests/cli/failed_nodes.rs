@@ -89,7 +89,9 @@ fn an_export_with_a_node_down_can_be_edited_and_imported() {
     for keyspace in KEYSPACES {
         node.store(&format!("/v1/{keyspace}/keys/app%2Ftext"), b"blue");
         node.store(&format!("/v1/{keyspace}/keys/app%2Fbytes"), b"\xff");
-        let export = node.kv(&["export", "app/", "--keyspace", keyspace]).ok();
+        // Only a stale export of `causal` does without a replica.
+        let mut export = node.command(&["export", "app/", "--keyspace", keyspace]);
+        let export = export.args((keyspace == "causal").then_some("--stale")).run().ok();
         assert_eq!(export.matches("base64").count(), 1, "{export}");
 
         let of_release_4 =

@@ -75,7 +75,7 @@ fn a_restore_repeats_writes_with_an_unknown_outcome_at_the_next_node() {
     assert_eq!(relay.lost(), 1);
     assert_eq!(kv(to, "get lost").done()["value"], "v");
     assert_eq!(kv(to, "get --keyspace strong later").done()["value"], "v");
-    assert_eq!(kv(to, &restore).done()["keys"], saved["keys"]);
+    assert_eq!(kv(to, &format!("{restore} --yes")).done()["keys"], saved["keys"]);
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn a_scan_and_an_import_give_up_if_all_responses_are_lost() {
     std::fs::write(&file, r#"{"key": "k", "value": "v"}"#).unwrap();
     std::thread::scope(|scope| {
         scope.spawn(|| kv(&relay.address, "scan").failed(8, "no_response", "unchanged"));
-        let import = kv(&relay.address, &format!("import {}", file.display()));
+        let import = kv(&relay.address, &format!("import --yes {}", file.display()));
         assert_eq!(
             import.failed(9, "no_response", "unknown")["unknown_keys"],
             json!(["eventual/k"])

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
-use kv_tests::{Cluster, NodeProcess, Ran, assert_contains};
+use kv_tests::{Cluster, Execute, NodeProcess, Ran, assert_contains};
 use serde_json::{Value, json};
 
 const KEYSPACES: [&str; 3] = ["eventual", "causal", "strong"];
@@ -140,7 +140,10 @@ fn an_import_names_its_bad_line_and_what_it_has_written() {
             lines_of(["a", "b"]),
             lines_of(["d"])
         );
-        import(&node, keyspace, &lines).says(10, "line 5 of").says(10, "3 keys were imported");
+        import(&node, keyspace, &lines).says(2, "line 5 of").says(2, "0 keys were imported");
+        assert_eq!(run(&node, keyspace, "scan --count").ok(), "0\n");
+        let piped = node.command(&["import", "--keyspace", keyspace]).run_with(&lines);
+        piped.says(10, "line 5 of").says(10, "3 keys were imported");
         assert_eq!(run(&node, keyspace, "get a").ok(), "last");
         assert_eq!(run(&node, keyspace, "scan --count").ok(), "2\n");
         let too_long = lines_of(["e", &"k".repeat(100_000)]);

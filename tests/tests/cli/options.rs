@@ -13,6 +13,8 @@ fn options_that_cannot_take_effect_are_refused_before_anything_is_sent() {
         ("get k --keyspace strong --quorum 2", "--quorum"),
         ("get k --keyspace strong --context file", "--context"),
         ("get k --timeout-ms 600001", "--timeout-ms"),
+        ("get k --keyspace causal --stale --context file", "--stale"),
+        ("put k v --token-file /dev/null", "is empty"),
         ("get k --timeout 601", "--timeout"),
         ("settings history_ms 8MiB", "history_ms"),
         ("get k --addr localhost:1,,localhost:2", "--addr"),

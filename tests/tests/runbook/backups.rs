@@ -249,7 +249,7 @@ fn a_stream_restores_a_cluster_only_if_it_is_whole() {
     let cut = "head -c $(($(wc -c < $BACKUP) - 1)) $BACKUP";
     shell.shell(&format!("{cut} | kv restore -"), node).prints(11, "ends early");
     node.get("/v1/strong/keys/k1").expect(404);
-    shell.shell("kv restore - < $BACKUP", node).ok();
+    shell.shell("kv restore --yes - < $BACKUP", node).ok();
     has_keys(node);
     shell.shell("kv backup s3://bucket/kv", node).prints(2, "kv backup - | aws s3 cp");
     shell.shell("kv backup - > /dev/full", node).prints(2, "the stream is incomplete");

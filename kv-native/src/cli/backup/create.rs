@@ -106,8 +106,12 @@ fn create_with(
     fetch: impl FnOnce(&SyncSender<Result<Fetched, Exit>>) + Send,
 ) -> Result<(), Exit> {
     let stale = origin.stale;
+    let new_folders: Vec<&Path> = folder.ancestors().take_while(|path| !path.exists()).collect();
     prepare_empty_folder(folder)?;
-    let manifest = save(folder, origin, fetch).map_err(|exit| give_up(folder, stale, exit))?;
+    // If this fails, any files in the folder are those of another backup, and must stay.
+    let file = PageWriter::create(folder).map_err(|error| cannot_write(folder, &error))?;
+    let manifest = save(folder, file, origin, fetch)
+        .map_err(|exit| give_up(folder, &new_folders, stale, exit))?;
 
     let counts = manifest.counts;
     if folder == STDIO {
@@ -121,8 +125,9 @@ fn create_with(
     report_done(&json!({ "folder": name, "keys": counts.by_keyspace(), "stale": stale }), &message)
 }
 
-/// Removes what a failed backup has written, and adds to the error message whether anything is left.
-fn give_up(folder: &Path, stale: bool, mut exit: Exit) -> Exit {
+/// Removes what a failed backup has written, and adds to the error message whether anything is left. `new_folders`
+/// are those that the command has created, innermost first.
+fn give_up(folder: &Path, new_folders: &[&Path], stale: bool, mut exit: Exit) -> Exit {
     if exit.kind() == Kind::Unavailable && !stale {
         exit = exit.also("--stale saves what can be reached");
     }
@@ -131,7 +136,11 @@ fn give_up(folder: &Path, stale: bool, mut exit: Exit) -> Exit {
     }
 
     match remove_backup_files(folder) {
-        Ok(()) => exit.also("nothing was saved"),
+        Ok(()) => {
+            // A folder stays if another program has put something into it.
+            drop(new_folders.iter().try_for_each(fs::remove_dir));
+            exit.also("nothing was saved")
+        }
         Err(_) => exit.into_kind(Kind::Partial).also(&format!(
             "the backup is incomplete; delete {} before you run the command again",
             folder.display()
@@ -167,12 +176,12 @@ fn remove_backup_files(folder: &Path) -> io::Result<()> {
 /// Saves all pages, and then the manifest.
 fn save(
     folder: &Path,
+    file: PageWriter,
     mut origin: Origin,
     fetch: impl FnOnce(&SyncSender<Result<Fetched, Exit>>) + Send,
 ) -> Result<Manifest, Exit> {
     let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let failed = |error| cannot_write(folder, &error);
-    let file = PageWriter::create(folder).map_err(failed)?;
     let mut saving = Saving {
         folder,
         file,

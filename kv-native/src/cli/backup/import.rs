@@ -1,8 +1,9 @@
 //! `kv restore`: writes all keys of a backup to a running cluster, each as a new write.
 //!
 //! Keys that were deleted since the backup therefore exist again, and keys that it does not contain keep
-//! their values. The backup is read twice. The first pass checks it and makes a `Summary`, which is compared with the
-//! limits of the cluster, so that nothing is written unless everything fits. The second pass writes the keys.
+//! their values. The backup is read several times. The first pass checks it and makes a `Summary`, which is compared with the
+//! limits of the cluster, so that nothing is written unless everything fits. If the cluster has keys, the user must
+//! then confirm a `Forecast`. The last pass writes the keys.
 //!
 //! Keys of `eventual` may have *siblings*: several values from concurrent writes, which are all restored. *Leases*,
 //! the lifetimes that keys of `strong` share, are not restored. Each such key gets the time that its lease had left.
@@ -19,10 +20,10 @@ use kv_client::http::Request;
 use kv_core::backup::Item;
 use kv_core::model::id::{LeaseId, Revision, ShardId};
 use kv_core::model::request::SIBLINGS_BYTES_MAX;
-use kv_core::model::request::strong::TTL_MAX;
 use kv_core::model::time::{LogTime, Micros};
 use serde_json::{Value, json};
 
+use super::forecast::Forecast;
 use super::manifest::Counts;
 use super::pages::{Backup, Progress};
 use super::{revisions, with_template};
@@ -31,7 +32,8 @@ use crate::api::v1::bodies::auth::KeyspaceName::{self, Causal, Eventual, Strong}
 use crate::cli::client::args::TargetArgs;
 use crate::cli::client::command_client::CommandClient;
 use crate::cli::client::loader::{Loader, load};
-use crate::cli::{Exit, report_done};
+use crate::cli::client::present_keys::{Incoming, PresentKeys};
+use crate::cli::{Exit, Kind, ask_to_continue, report_done, tell};
 use crate::service::status::Status;
 
 /// What the first pass over a backup finds.
@@ -60,15 +62,30 @@ struct Summary {
     lease_ends: BTreeMap<LeaseId, LogTime>,
 }
 
-/// Runs `kv restore`.
-pub(in crate::cli) fn import(target: &TargetArgs, folder: &Path) -> Result<(), Exit> {
+/// Runs `kv restore`. With `yes`, it does not ask for a confirmation.
+pub(in crate::cli) fn import(target: &TargetArgs, folder: &Path, yes: bool) -> Result<(), Exit> {
     target.run(|client| {
         let backup = Backup::open(folder, &env::temp_dir())?;
         let summary = summarize(&backup)?;
         check_limits(client, &summary)?;
 
-        skip_revisions(client, &summary)?;
-        write_all(client, &backup, &summary)?;
+        let status: Status = client.call_with_retries(&Request::get("/v1/status"))?.parse()?;
+        let cluster = status.core.cluster.as_ref();
+        let other_cluster = cluster.filter(|cluster| cluster.id != summary.cluster);
+        if !yes && has_keys(client)? {
+            confirm(client, &backup, &summary, other_cluster.is_some())?;
+        }
+
+        match other_cluster {
+            None => write_all(client, &backup, &summary)?,
+            Some(cluster) => {
+                // A revision that a client remembers from the backup's cluster must match no value here.
+                revisions::skip(client, cluster.shards as u32, summary.highest_revision)?;
+                write_all(client, &backup, &summary).map_err(|exit| {
+                    exit.into_kind(Kind::Partial).advise("The revisions of strong were skipped")
+                })?;
+            }
+        }
 
         let warning = backup.manifest().warning();
         let message = format!("restored {}{warning}", summary.counts.keys());
@@ -131,6 +148,12 @@ impl Summary {
         }
     }
 
+    /// The records to write for some items.
+    fn records_of(&self, items: Vec<Item<'_>>) -> Vec<Incoming> {
+        let records = items.into_iter().filter_map(|item| self.record_of(item));
+        records.map(|(keyspace, record)| Incoming { keyspace, record, line: None }).collect()
+    }
+
     /// The record to write for an item, with its keyspace. `None` if the item is no key.
     fn record_of(&self, item: Item<'_>) -> Option<(KeyspaceName, Record)> {
         let record_with_one_value = |key, value, lifetime| Record {
@@ -147,7 +170,7 @@ impl Summary {
                 let end_of_lease =
                     lease.map(|id| self.lease_ends.get(&id).copied().unwrap_or_default());
                 let saved_at = self.shard_clocks.get(&shard).copied().unwrap_or_default();
-                let left = expires.or(end_of_lease).map(|end| capped_lifetime(end - saved_at));
+                let left = expires.or(end_of_lease).map(|end| lifetime_of(end - saved_at));
                 Some((Strong, record_with_one_value(key, Bytes::copy_from_slice(value), left)))
             }
             Item::Causal { key, value, .. } => {
@@ -159,7 +182,7 @@ impl Summary {
                 let mut record = Record { key: saved.key, concurrent_delete, ..Record::default() };
                 for sibling in saved.values {
                     record.values.push(sibling.value);
-                    record.lifetimes.push(sibling.ttl.map(capped_lifetime));
+                    record.lifetimes.push(sibling.ttl.map(lifetime_of));
                 }
                 Some((Eventual, record))
             }
@@ -168,9 +191,8 @@ impl Summary {
     }
 }
 
-/// The lifetime to write: the time that was left, but no more than a node accepts.
-fn capped_lifetime(left: Micros) -> Duration {
-    Duration::from_micros(left.min(TTL_MAX).0)
+fn lifetime_of(left: Micros) -> Duration {
+    Duration::from_micros(left.0)
 }
 
 /// Refuses a backup that the settings of the cluster would not let in completely.
@@ -195,7 +217,7 @@ fn check_limits(client: &CommandClient, summary: &Summary) -> Result<(), Exit> {
     // The first sibling that is written deletes the key's present values. If the cluster then refused the other
     // siblings, the key would have neither its present values nor all of the saved ones.
     require_at_least("siblings_max", summary.most_siblings)?;
-    // `skip_revisions` needs transactions, to give the existing keys new revisions.
+    // `revisions::skip` needs transactions, to give the existing keys new revisions.
     require_at_least("transaction_keys_max", 1)?;
 
     if SIBLINGS_BYTES_MAX < summary.most_sibling_bytes {
@@ -212,14 +234,41 @@ fn check_limits(client: &CommandClient, summary: &Summary) -> Result<(), Exit> {
     }
 }
 
-/// If the backup is of another cluster, raises the revisions of `strong` above those in the backup. A revision that a
-/// client remembers from the other cluster then matches no value here.
-fn skip_revisions(client: &CommandClient, summary: &Summary) -> Result<(), Exit> {
-    let status: Status = client.call_with_retries(&Request::get("/v1/status"))?.parse()?;
-    let Some(cluster) = status.core.cluster.filter(|cluster| cluster.id != summary.cluster) else {
-        return Ok(());
-    };
-    revisions::skip(client, cluster.shards as u32, summary.highest_revision)
+/// Whether any keyspace has keys, or might have some that the user may not list.
+fn has_keys(client: &CommandClient) -> Result<bool, Exit> {
+    let present = PresentKeys::new(client);
+    for keyspace in [Eventual, Strong, Causal] {
+        if !present.is_empty(keyspace)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Says what the restore would do to the present keys, and asks whether to go on.
+fn confirm(
+    client: &CommandClient,
+    backup: &Backup,
+    summary: &Summary,
+    is_of_other_cluster: bool,
+) -> Result<(), Exit> {
+    let mut forecast = Forecast::new(client);
+    backup.read_items(Progress::Checking, |items| forecast.add(&summary.records_of(items)))?;
+
+    tell(&format!(
+        "this cluster has keys, and the backup has {}, saved at {}",
+        summary.counts.keys(),
+        backup.manifest().started()
+    ));
+    tell(&forecast.describe());
+    if is_of_other_cluster {
+        tell(
+            "the backup is of another cluster, so strong would lose its history, and all its keys would get new revisions",
+        );
+    }
+
+    let is_preapproved = false;
+    ask_to_continue("Restore the backup?", is_preapproved)
 }
 
 fn write_all(client: &CommandClient, backup: &Backup, summary: &Summary) -> Result<(), Exit> {
@@ -227,11 +276,7 @@ fn write_all(client: &CommandClient, backup: &Backup, summary: &Summary) -> Resu
     let bar = with_template(ProgressBar::new(summary.counts.total()), template);
     let feed = |loader: &mut Loader| {
         backup.read_items(Progress::Hidden, |items| {
-            for (keyspace, record) in items.into_iter().filter_map(|item| summary.record_of(item)) {
-                let input_line = None;
-                loader.add(keyspace, record, input_line)?;
-            }
-            Ok(())
+            summary.records_of(items).into_iter().try_for_each(|incoming| loader.add(incoming))
         })?;
         Ok(())
     };

@@ -4,7 +4,7 @@
 //! manifest is therefore an incomplete backup. The manifest has the digest of the pages, and `manifest.sha256` has the
 //! digest of the manifest, so a restore notices damage to either.
 
-use std::fs;
+use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
@@ -17,10 +17,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{create_private, hexadecimal, unusable};
-use crate::cli::Exit;
+use crate::cli::{Exit, input};
 
 /// The format of the backups that this release writes and reads.
 pub(super) const FORMAT: u64 = 2;
+
+/// No manifest is larger than this.
+pub(super) const MANIFEST_BYTES_MAX: u64 = 16 << 20;
 
 /// The latest time that is shown, in seconds since 1970. It is well before the year 10000, where `httpdate` panics.
 const STARTED_SECONDS_MAX: u64 = 200_000_000_000;
@@ -199,7 +202,7 @@ pub(super) fn advice_for_other_release(json: &Value) -> Option<&'static str> {
 /// Reads the manifest in a folder as a `T`, and verifies its checksum. Unlike `Manifest::read`, accepts any release.
 pub(super) fn read_as<T: DeserializeOwned>(folder: &Path) -> Result<T, Exit> {
     let path = path_in(folder);
-    let bytes = fs::read(&path).map_err(|error| match error.kind() {
+    let bytes = read_file(&path).map_err(|error| match error.kind() {
         ErrorKind::NotFound if !folder.exists() => Exit::misuse(format!(
             "{} does not exist; nothing was restored. Correct the path",
             folder.display()
@@ -215,10 +218,14 @@ pub(super) fn read_as<T: DeserializeOwned>(folder: &Path) -> Result<T, Exit> {
     serde_json::from_slice(&bytes).map_err(|_| unusable(&path, "it is damaged"))
 }
 
+fn read_file(path: &Path) -> io::Result<Vec<u8>> {
+    input::read_bytes(File::open(path)?, MANIFEST_BYTES_MAX)
+}
+
 /// Compares a manifest with the checksum in its folder, if that has one.
 fn verify_checksum(folder: &Path, json: &[u8]) -> Result<(), Exit> {
     let path = checksum_path_in(folder);
-    match fs::read(&path) {
+    match read_file(&path) {
         Ok(saved) if saved == checksum(json) => Ok(()),
         Ok(_) => Err(unusable(&path_in(folder), "it or manifest.sha256 is damaged")),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),

@@ -25,6 +25,7 @@ use ring::digest::{self, SHA256};
 use super::manifest::{Manifest, check_release};
 use super::stream::{self, NotCopied};
 use super::{STDIO, create_private, hexadecimal, unusable, with_template};
+use crate::cli::files::make_output_private;
 use crate::cli::{Exit, Kind};
 use crate::server::disk::sync_folder;
 
@@ -69,6 +70,8 @@ impl PageWriter {
             });
         }
 
+        // A backup has the keys that sign tokens.
+        make_output_private();
         let mut file = File::from(io::stdout().as_fd().try_clone_to_owned()?);
         stream::begin(&mut file)?;
         Ok(Self { file, folder: None, end })

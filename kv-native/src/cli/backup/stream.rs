@@ -19,14 +19,13 @@ use std::io::{self, BufRead, ErrorKind, Read, Seek, SeekFrom, Write};
 
 use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
 
+use super::manifest::MANIFEST_BYTES_MAX;
+
 const MAGIC: &[u8; 19] = b"kv backup stream 1\n";
 
 // The kinds of marks.
 const RETURN_MARK: u32 = 1;
 const END_MARK: u32 = 2;
-
-/// No manifest is larger than this.
-const MANIFEST_BYTES_MAX: u64 = 16 << 20;
 
 pub(super) fn begin(stream: &mut impl Write) -> io::Result<()> {
     stream.write_all(MAGIC)

@@ -9,16 +9,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser, TypedValueParser};
-use clap::{Args, value_parser};
+use clap::{Args, ValueEnum, value_parser};
 use kv_client::http::Address;
 use kv_client::{Builder, Client};
 use kv_core::requests::rules::TIMEOUT_MAX;
 
 use super::command_client::CommandClient;
+use super::one_cluster;
 use crate::api::v1::bodies::auth::KeyspaceName::{self, Causal, Eventual, Strong};
 use crate::cli::{Exit, Kind, warn};
 use crate::server::config::LISTEN;
-use crate::units;
+use crate::{text, units};
 
 /// Parses the time limit of a request, such as `500ms`. A number without a unit is taken to be in `unit`.
 fn time_limit(unit: &str, text: &str) -> Result<Duration, String> {
@@ -44,7 +45,8 @@ pub(crate) struct TargetArgs {
     /// File with your token, if the cluster requires one
     #[arg(long, env = "KV_TOKEN_FILE", value_name = "FILE", global = true)]
     pub(crate) token_file: Option<PathBuf>,
-    /// PEM file with the certificates to trust for https://, instead of the public authorities
+    /// PEM file with the certificates to trust, instead of the public authorities. Addresses of other machines
+    /// then use TLS, unless they begin with http://
     #[arg(long, env = "KV_CA_FILE", value_name = "FILE", global = true)]
     pub(crate) ca_file: Option<PathBuf>,
 }
@@ -66,8 +68,8 @@ pub(crate) struct KeyArgs {
     /// Like --timeout, but a bare number counts milliseconds
     #[arg(long, value_name = "MILLISECONDS", conflicts_with = "timeout", value_parser = |text: &str| time_limit("ms", text))]
     pub(crate) timeout_ms: Option<Duration>,
-    /// File that remembers what you have seen, created and updated automatically. In causal, no node then shows
-    /// older data. In eventual, a write replaces only what the last command has seen of this key
+    /// File that remembers what you have seen, created and updated automatically. In eventual, a write then replaces
+    /// only what the last command has seen of this key. In causal, it takes the place of what KV_HOME remembers
     #[arg(long, value_name = "FILE")]
     pub(crate) context: Option<PathBuf>,
     /// Report how the request was carried out: on standard error, or in the result of --json
@@ -130,12 +132,30 @@ pub(crate) struct PrefixArgs {
 pub(crate) struct ImportArgs {
     #[command(flatten)]
     pub(crate) target: TargetArgs,
-    /// Keyspace to use
-    #[arg(long, env = "KV_KEYSPACE", default_value = "eventual", value_parser = keyspace_parser())]
-    pub(crate) keyspace: KeyspaceName,
+    /// Keyspace for all records, whichever they name
+    #[arg(long, value_parser = keyspace_parser())]
+    pub(crate) keyspace: Option<KeyspaceName>,
+    /// Keyspace for the records that name none
+    #[arg(long, env = "KV_KEYSPACE", value_name = "KEYSPACE", default_value = "eventual", value_parser = keyspace_parser())]
+    pub(crate) default_keyspace: KeyspaceName,
+    /// How the field "key" is written; needed only for records that look like those of the HTTP API
+    #[arg(long, value_name = "FORM")]
+    pub(crate) keys: Option<KeyForm>,
+    /// Replace present values without asking
+    #[arg(long)]
+    pub(crate) yes: bool,
     /// File with one record per line; `-` for standard input
     #[arg(default_value = "-")]
     pub(crate) file: PathBuf,
+}
+
+/// How the records of an import write their keys.
+#[derive(ValueEnum, Clone, Copy, Debug)]
+pub(crate) enum KeyForm {
+    /// As they are, like kv export
+    Literal,
+    /// With escapes such as %2F, like the HTTP API
+    PercentEncoded,
 }
 
 /// Options of `kv scan`.
@@ -201,8 +221,19 @@ impl KeyArgs {
     }
 }
 
+/// The content of `--token-file` and `--ca-file`. Each is read once, because it may be a pipe.
+pub(crate) struct Access {
+    token: Option<String>,
+    authority: Option<Authority>,
+}
+
+struct Authority {
+    path: PathBuf,
+    pem: String,
+}
+
 impl TargetArgs {
-    /// Runs a command with the nodes that the options name.
+    /// Runs a command with the nodes that the options name. Fails if they are of different clusters.
     pub(crate) fn run(
         &self,
         command: impl FnOnce(&CommandClient) -> Result<(), Exit>,
@@ -223,34 +254,63 @@ impl TargetArgs {
         })
     }
 
-    /// The options for a client of these nodes.
+    /// The options for a client of the one cluster at these addresses. If there are several, this asks them.
     pub(crate) fn builder(&self) -> Result<Builder, Exit> {
-        let mut builder = Client::builder_of(self.addr.clone()).fail_fast();
+        let access = self.access()?;
+        let builder = access.builder(self.addr.clone())?;
+        Ok(match one_cluster::find(&access, &self.addr)? {
+            Some(cluster) => builder.cluster(cluster),
+            None => builder,
+        })
+    }
+
+    pub(crate) fn access(&self) -> Result<Access, Exit> {
+        let mut access = Access { token: None, authority: None };
         if let Some(path) = &self.token_file {
-            builder = builder
-                .token(&read_option_file(path, "Save a token with kv auth login NAME FILE")?);
+            let advice = "Save a token with kv auth login NAME FILE";
+            let token = read_option_file(path, advice)?;
+            // A cluster that requires no token would give the command all rights, instead of those of the token.
+            if token.trim().is_empty() {
+                let path = path.display();
+                return Err(Exit::misuse(format!("{path} is empty; nothing was sent. {advice}")));
+            }
+            access.token = Some(token);
         }
 
         if let Some(path) = &self.ca_file {
-            let pem =
-                read_option_file(path, "Name the certificate of the authority with --ca-file")?;
-            let unusable =
-                |_| Exit::misuse(format!("{} contains no PEM certificate", path.display()));
-            builder = builder.trust(pem.as_bytes()).map_err(unusable)?;
+            let advice = "Name the certificate of the authority with --ca-file";
+            let pem = read_option_file(path, advice)?;
+            access.authority = Some(Authority { path: path.clone(), pem });
 
-            for address in self.addr.iter().filter(|address| !address.is_tls()) {
+            let has_authority = true;
+            for address in self.addr.iter().filter(|address| !address.uses_tls(has_authority)) {
                 warn(&format!(
                     "--ca-file has no effect on {address}, which is used without TLS; write https://{address}"
                 ));
             }
         }
-        Ok(builder)
+        Ok(access)
+    }
+}
+
+impl Access {
+    /// The options for a client of any nodes.
+    pub(crate) fn builder(&self, addresses: Vec<Address>) -> Result<Builder, Exit> {
+        let mut builder = Client::builder_of(addresses).fail_fast();
+        if let Some(token) = &self.token {
+            builder = builder.token(token);
+        }
+
+        let Some(Authority { path, pem }) = &self.authority else { return Ok(builder) };
+        builder
+            .trust(pem.as_bytes())
+            .map_err(|_| Exit::misuse(format!("{} contains no PEM certificate", path.display())))
     }
 }
 
 /// Reads the file that an option names. A failure ends with the advice.
 fn read_option_file(path: &Path, advice: &str) -> Result<String, Exit> {
-    std::fs::read_to_string(path).map_err(|error| {
+    text::read_lossy(path).map_err(|error| {
         let path = path.display();
         Exit::misuse(format!("{path} cannot be read: {error}; nothing was sent. {advice}"))
     })

@@ -4,9 +4,7 @@
 //! A role is a list of *grants*, each of which allows reading or writing some keys. Most subcommands are one request to
 //! `/v1/auth`. The exception is `reset`, for a lost password: it proves the cluster's secret instead of a token.
 
-use std::fs::{self, OpenOptions};
-use std::io::{self, BufRead, IsTerminal, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io::{self, IsTerminal, Write};
 use std::path::Path;
 
 use kv_client::ErrorKind;
@@ -23,12 +21,15 @@ use crate::api::v1::bodies::auth::{
     Credentials, IssuedToken, KeyGrant, RoleGrants, TokenRequest, UserChange, UserChanged,
     UsersAndRoles,
 };
+use crate::cli::files::{FileKind, OutputFile, PRIVATE, make_output_private};
 use crate::cli::run_node::runtime;
 use crate::cli::table::Table;
-use crate::cli::{Exit, report, report_done, warn};
+use crate::cli::{Exit, input, report, report_done, warn};
 use crate::client::with_secret;
 use crate::server::config::LimitArgs;
 use crate::server::secure::KeyRing;
+
+const TOKEN: FileKind = FileKind { name: "a token", mode: PRIVATE, may_replace: is_token };
 
 /// Runs `kv auth`.
 pub(crate) fn auth(target: &TargetArgs, command: Option<&AuthCommand>) -> Result<(), Exit> {
@@ -111,18 +112,16 @@ fn run(client: &CommandClient, addresses: &[Address], command: &AuthCommand) -> 
         }
         AuthCommand::RemoveUser { name } => remove("users", name),
         AuthCommand::RemoveRole { name } => remove("roles", name),
-        AuthCommand::Login { name, file } => {
+        AuthCommand::Login { name, file } => save_token(file.as_deref(), || {
             let password = ask_password(&format!("Password for {name}: "))?;
             let body = Credentials { user: name.clone(), password };
-            let issued = client.fetch(&token_request("/v1/auth/login").json(&body))?;
-            save_token(&issued, file.as_deref())
-        }
-        AuthCommand::Token { name, days, file } => {
+            Ok(client.fetch(&token_request("/v1/auth/login").json(&body))?)
+        }),
+        AuthCommand::Token { name, days, file } => save_token(file.as_deref(), || {
             // Despite the name of its option, `days` is a duration.
             let body = TokenRequest { user: name.clone(), ttl_s: days.as_secs() };
-            let issued = client.fetch(&token_request("/v1/auth/tokens").json(&body))?;
-            save_token(&issued, file.as_deref())
-        }
+            Ok(client.fetch(&token_request("/v1/auth/tokens").json(&body))?)
+        }),
         AuthCommand::Reset { name, secret_file } => reset(addresses, name, secret_file),
         AuthCommand::Enable => set_enabled(
             true,
@@ -161,28 +160,28 @@ fn reset(addresses: &[Address], name: &str, secret_file: &Path) -> Result<(), Ex
     Err(failure.expect("--addr has at least one address"))
 }
 
-/// Prints a token, or writes it to a file that only its owner can read.
-fn save_token(issued: &IssuedToken, file: Option<&Path>) -> Result<(), Exit> {
-    let token = format!("{}\n", issued.token);
-    let Some(path) = file else { return report(issued, &token) };
+/// Gets a token from `issue`. Prints it, or writes it to a file that only its owner can read.
+fn save_token(
+    path: Option<&Path>,
+    issue: impl FnOnce() -> Result<IssuedToken, Exit>,
+) -> Result<(), Exit> {
+    let Some(path) = path else {
+        let issued = issue()?;
+        make_output_private();
+        return report(&issued, &format!("{}\n", issued.token));
+    };
 
-    // The token goes to a new file, which then replaces the old one. Writing to an existing file would keep permissions
-    // that may let others read it.
-    let temporary = path.with_extension(format!("new-{}", std::process::id()));
-    let written = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(&temporary)
-        .and_then(|mut file| file.write_all(token.as_bytes()))
-        .and_then(|()| fs::rename(&temporary, path));
-    written.map_err(|error| {
-        // If the temporary file cannot be removed, only its owner can read it.
-        drop(fs::remove_file(&temporary));
-        Exit::misuse(format!("the token cannot be written to {}: {error}", path.display()))
-    })?;
-
+    let file = OutputFile::check(path, &TOKEN)?;
+    let issued = issue()?;
+    file.write(format!("{}\n", issued.token).as_bytes())?;
     report(&json!({ "file": path.to_string_lossy(), "expires_in_s": issued.expires_in_s }), "")
+}
+
+/// Whether a text has the form `kv.NAME.EXPIRY.SIGNATURE`.
+fn is_token(text: &str) -> bool {
+    let parts: Vec<&str> = text.split('.').collect();
+    let has_parts = matches!(parts[..], ["kv", _, expiry, _] if expiry.parse::<u64>().is_ok());
+    has_parts && !text.contains(char::is_whitespace)
 }
 
 /// The grants for keys given as `KEYSPACE/PREFIX`. A prefix that is in both lists gets one grant with both rights.
@@ -271,11 +270,11 @@ fn keys_of(grant: &KeyGrant) -> String {
 
 /// Reads a password: on a terminal without showing it, otherwise the first line of standard input.
 fn ask_password(prompt: &str) -> Result<String, Exit> {
-    let input = io::stdin().lock();
+    let source = io::stdin().lock();
     let unreadable =
-        |error: io::Error| Exit::failed(format!("the password cannot be read: {error}"));
-    if !input.is_terminal() {
-        return first_line(input).map_err(unreadable);
+        |error: io::Error| Exit::misuse(format!("the password cannot be read: {error}"));
+    if !source.is_terminal() {
+        return input::read_line(source).map_err(unreadable);
     }
 
     let mut terminal_output = io::stderr();
@@ -283,23 +282,18 @@ fn ask_password(prompt: &str) -> Result<String, Exit> {
     let _ = terminal_output.write_all(prompt.as_bytes()).and_then(|()| terminal_output.flush());
 
     // Switch off the terminal's echo while the password is typed. It is switched on again even if the read fails.
-    let visible = tcgetattr(&input).map_err(|error| unreadable(error.into()))?;
+    let visible = tcgetattr(&source).map_err(|error| unreadable(error.into()))?;
     let mut hidden = visible.clone();
     hidden.local_modes.remove(LocalModes::ECHO);
-    tcsetattr(&input, OptionalActions::Flush, &hidden).map_err(|error| unreadable(error.into()))?;
+    tcsetattr(&source, OptionalActions::Flush, &hidden)
+        .map_err(|error| unreadable(error.into()))?;
 
     let terminal = io::stdin();
-    let password = first_line(input);
+    let password = input::read_line(source);
     let restored = tcsetattr(&terminal, OptionalActions::Now, &visible);
     let _ = terminal_output.write_all(b"\n");
     restored.map_err(|error| unreadable(error.into()))?;
     password.map_err(unreadable)
-}
-
-fn first_line(mut input: impl BufRead) -> io::Result<String> {
-    let mut line = String::new();
-    input.read_line(&mut line)?;
-    Ok(line.trim_end_matches(['\r', '\n']).to_owned())
 }
 
 #[cfg(test)]

@@ -1,40 +1,59 @@
-//! Reads and writes the file of `--context`, which carries a *context* from one command to the next. A context is a
-//! text in which a node says which writes the client has seen. The client sends it back with its next request.
+//! The file of `--context`, which carries a *context* from one command to the next. A context is a text in which a
+//! node says which writes the client has seen. The client sends it back with its next request.
 
-use std::fs::{self, File};
-use std::io;
 use std::path::Path;
 
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use kv_client::http::Response;
+use kv_core::model::causality::CausalContext;
+use kv_core::model::id::ClusterId;
+use kv_core::model::version::Context;
+use kv_core::primitives::codec;
+use ring::digest::SHA256_OUTPUT_LEN;
+
+use crate::api::http::names::CONTEXT;
+use crate::api::v1::bodies::auth::KeyspaceName;
 use crate::cli::Exit;
+use crate::cli::files::{FileKind, OutputFile, PUBLIC};
 
-/// The context in a file, which is created if it is missing. Empty if there is none yet.
-pub(super) fn load(path: &Path) -> Result<String, Exit> {
-    let file = File::options().read(true).append(true).create(true).open(path);
-    let text = file.and_then(io::read_to_string).map_err(|error| unusable(path, &error))?;
-    Ok(text.trim().to_owned())
+const OF_EVENTUAL: FileKind = FileKind {
+    name: "a context of eventual",
+    mode: PUBLIC,
+    may_replace: |text| Context::from_text(text).is_some(),
+};
+
+const OF_CAUSAL: FileKind =
+    FileKind { name: "a context of causal", mode: PUBLIC, may_replace: is_causal_context };
+
+/// A file that is empty, missing, or has a context of the right keyspace.
+pub(super) struct ContextFile {
+    file: OutputFile,
+    /// The latest context. Empty if there is none yet.
+    pub(super) context: String,
 }
 
-pub(super) fn store(path: &Path, context: &str) -> Result<(), Exit> {
-    replace(path, context.as_bytes()).map_err(|error| unusable(path, &error))
-}
-
-/// Replaces the file of a context in one step. An interrupted write would leave it empty, and the next command
-/// would then depend on nothing.
-fn replace(path: &Path, context: &[u8]) -> io::Result<()> {
-    // A link or a device must stay what it is.
-    if fs::symlink_metadata(path).is_ok_and(|file| !file.is_file()) {
-        return fs::write(path, context);
+impl ContextFile {
+    pub(super) fn open(path: &Path, keyspace: KeyspaceName) -> Result<Self, Exit> {
+        let kind = if keyspace == KeyspaceName::Causal { &OF_CAUSAL } else { &OF_EVENTUAL };
+        let file = OutputFile::check(path, kind)?;
+        Ok(Self { context: file.read()?, file })
     }
 
-    let temporary = path.with_added_extension(format!("{}.new", std::process::id()));
-    let result = fs::write(&temporary, context).and_then(|()| fs::rename(&temporary, path));
-    if result.is_err() {
-        // The first error is the one to report.
-        let _ = fs::remove_file(&temporary);
+    /// Stores the context of a response, if it has one.
+    pub(super) fn update(&mut self, response: &Response) -> Result<(), Exit> {
+        let Some(context) = response.header(CONTEXT) else { return Ok(()) };
+        if context != self.context {
+            self.file.write(context.as_bytes())?;
+            self.context = context.to_owned();
+        }
+        Ok(())
     }
-    result
 }
 
-fn unusable(path: &Path, error: &io::Error) -> Exit {
-    Exit::misuse(format!("the --context file {} cannot be used: {error}", path.display()))
+/// Whether a text has the form of a signed context. Only a node can verify the signature.
+pub(super) fn is_causal_context(text: &str) -> bool {
+    let Ok(bytes) = URL_SAFE_NO_PAD.decode(text) else { return false };
+    let Some((signed, _)) = bytes.split_last_chunk::<SHA256_OUTPUT_LEN>() else { return false };
+    codec::decode::<(ClusterId, CausalContext)>(signed).is_ok()
 }

@@ -4,15 +4,16 @@
 //! present value, unless `--if-match` or `--if-absent` sets a condition that fails. Two options add to a request:
 //!
 //! - `--context FILE` keeps the *context*, a record of the writes that the user has seen, from one command to the next.
-//!   In `eventual`, a write then replaces only those writes. In `causal`, no node then shows older data.
+//!   In `eventual`, a write then replaces only those writes. In `causal`, it takes the place of the user's `Past`.
 //! - `--receipt` asks for a *receipt*: the node's report on how it carried out the request, such as which replicas
 //!   answered. The receipt goes to standard error, or into the result of `--json`.
 
 use std::ffi::OsStr;
-use std::io::{self, IsTerminal, Read};
+use std::io::{self, IsTerminal};
 
 use kv_client::http::{Method, Request, Response, encoded};
 use kv_client::{ErrorKind, Record};
+use kv_core::model::settings::{self, Setting};
 use kv_core::model::version::Context;
 use serde::Serialize;
 use serde_json::Value;
@@ -20,11 +21,11 @@ use ureq::http::header::{IF_MATCH, IF_NONE_MATCH};
 
 use super::args::{KeyArgs, PutArgs, check_option};
 use super::command_client::CommandClient;
-use super::context_file;
+use super::context_file::ContextFile;
 use super::record::AsJson;
 use crate::api::http::names::{CONTEXT, RECEIPT};
 use crate::api::v1::bodies::auth::KeyspaceName::{Causal, Eventual, Strong};
-use crate::cli::{Exit, Kind, is_json, output, report, say, tell, warn};
+use crate::cli::{Exit, Kind, input, is_json, output, report, say, tell, warn};
 
 /// The time limit of the read with which `kv delete` checks whether its key exists.
 const EXISTENCE_CHECK_MS: u64 = 250;
@@ -32,16 +33,20 @@ const EXISTENCE_CHECK_MS: u64 = 250;
 /// Runs `kv get`.
 pub(crate) fn get(args: &KeyArgs, stale: bool, revision: Option<u64>) -> Result<(), Exit> {
     if stale {
-        check_option("--stale", args.keyspace, &[Strong])?;
+        check_option("--stale", args.keyspace, &[Strong, Causal])?;
+    }
+    if stale && args.context.is_some() {
+        return Err(Exit::misuse("--stale ignores what you have seen; leave out it or --context"));
     }
     if revision.is_some() {
         check_option("--revision", args.keyspace, &[Strong])?;
     }
 
     let request = base_request(args, Method::GET)?
-        .option("read", stale.then_some("stale"))
+        .option("read", (stale && args.keyspace == Strong).then_some("stale"))
         .option("revision", revision);
-    run_exchange(args, &request, |response, receipt| {
+    let memory = if stale { Memory::None } else { Memory::of(args)? };
+    run_exchange(args, memory, &request, |response, receipt| {
         let record = Record::of_response(args.key.as_encoded_bytes(), response)?;
         if is_json() {
             report(&WithReceipt { result: AsJson(&record), receipt }, "")?;
@@ -101,19 +106,24 @@ pub(crate) fn put(args: &KeyArgs, value: &OsStr, options: &PutArgs) -> Result<()
         .header(IF_NONE_MATCH, options.if_absent.then_some("*"))
         .option("lease", options.lease)
         .option("ttl_ms", options.ttl.map(|ttl| ttl.as_millis()));
+    let memory = Memory::of(args)?;
     let value = if value == "-" { read_value()? } else { value.as_encoded_bytes().to_vec() };
-    run_exchange(args, &request.body(value), print_written)
+    run_exchange(args, memory, &request.body(value), print_written)
 }
 
-/// Reads all of standard input.
+/// Reads all of standard input, unless that is more than any cluster accepts.
 fn read_value() -> Result<Vec<u8>, Exit> {
     if io::stdin().is_terminal() {
         tell("reading the value from the terminal; end it with Ctrl-D");
     }
 
-    let mut value = Vec::new();
-    io::stdin().read_to_end(&mut value).map_err(|error| {
-        Exit::misuse(format!("the value cannot be read from standard input: {error}"))
+    let settings::Kind::Number { max, .. } = Setting::ValueBytesMax.spec().kind else {
+        unreachable!("a size is a number");
+    };
+    let value = input::read_bytes(io::stdin(), max).map_err(|error| {
+        Exit::misuse(format!(
+            "the value cannot be read from standard input: {error}; nothing was changed"
+        ))
     })?;
 
     // In `program | kv put key -`, a program that fails usually prints nothing. That must not erase the key's value.
@@ -131,9 +141,10 @@ fn read_value() -> Result<Vec<u8>, Exit> {
 /// keyspace, so the command reads first, and warns.
 pub(crate) fn delete(args: &KeyArgs, if_match: Option<u64>) -> Result<(), Exit> {
     let request = write_request(args, Method::DELETE, if_match)?;
+    let memory = Memory::of(args)?;
     args.target.run(|client| {
-        let was_absent = !is_json() && is_absent(client, args);
-        exchange(client, args, &request, print_written)?;
+        let was_absent = !is_json() && is_absent(client, args, &memory);
+        exchange(client, args, memory, &request, print_written)?;
 
         if was_absent {
             let keyspace = args.keyspace.name();
@@ -153,9 +164,9 @@ pub(crate) fn delete(args: &KeyArgs, if_match: Option<u64>) -> Result<(), Exit> 
 }
 
 /// Whether a quick read finds no value. A read that fails tells nothing.
-fn is_absent(client: &CommandClient, args: &KeyArgs) -> bool {
+fn is_absent(client: &CommandClient, args: &KeyArgs, memory: &Memory) -> bool {
     let read = Request::get(path_of(args)).timeout_ms(Some(EXISTENCE_CHECK_MS));
-    client.call(&read).is_err_and(|error| error.kind() == ErrorKind::NotFound)
+    memory.call(client, args, &read).is_err_and(|error| error.kind() == ErrorKind::NotFound)
 }
 
 /// What to add to a message about a key or a prefix that matched nothing. Empty unless it looks like a pattern.
@@ -176,9 +187,18 @@ struct WithReceipt<T> {
     receipt: Option<Value>,
 }
 
-/// Prints the node's response to a write if `--json` was given. Otherwise, a successful write prints nothing.
+/// Prints the node's response to a write if `--json` was given. Otherwise, a successful write prints nothing, unless
+/// it has fewer copies than usual.
 fn print_written(response: &Response, receipt: Option<Value>) -> Result<(), Exit> {
     let result: serde_json::Map<String, Value> = response.parse()?;
+
+    // Only `causal` has these fields.
+    let number = |name| result.get(name).and_then(Value::as_u64);
+    if let (Some(copies), Some(wanted)) = (number("copies"), number("copies_wanted"))
+        && copies < wanted
+    {
+        warn("the write has only one copy so far, because no other replica has confirmed it");
+    }
     report(&WithReceipt { result, receipt }, "")
 }
 
@@ -198,7 +218,6 @@ fn base_request(args: &KeyArgs, method: Method) -> Result<Request, Exit> {
     if args.quorum.is_some() {
         check_option("--quorum", args.keyspace, &[Eventual])?;
     }
-    let context = context_to_send(args, &method)?;
 
     // `--timeout` and `--timeout-ms` set the same limit, and the parser allows only one of the two.
     let time_limit = args.timeout.or(args.timeout_ms);
@@ -207,24 +226,48 @@ fn base_request(args: &KeyArgs, method: Method) -> Result<Request, Exit> {
     Ok(Request::new(method, path_of(args))
         .option(quorum_parameter, args.quorum)
         .option("receipt", args.receipt.then_some(1))
-        .timeout_ms(time_limit.map(|limit| limit.as_millis() as u64))
-        .header(CONTEXT, context))
+        .timeout_ms(time_limit.map(|limit| limit.as_millis() as u64)))
 }
 
-/// The context for a request, from the file of `--context`.
-fn context_to_send(args: &KeyArgs, method: &Method) -> Result<Option<String>, Exit> {
-    let Some(path) = &args.context else { return Ok(None) };
-    check_option("--context", args.keyspace, &[Eventual, Causal])?;
+/// Where a command finds what the user has seen.
+enum Memory {
+    /// The file of `--context`.
+    File(ContextFile),
+    /// The past that the commands keep by themselves, which concerns only `causal`.
+    Past,
+    None,
+}
 
-    // The file is loaded even if its context is not sent, so that an unusable file fails before the request.
-    let context = context_file::load(path)?;
-    Ok(match args.keyspace {
-        // In `eventual`, a context only says what a write replaces. A read receives one, but sends none.
-        Eventual if method == Method::GET => None,
-        // A write without a context would replace all values. With an empty context, it replaces none.
-        Eventual if context.is_empty() => Some(Context::default().to_text()),
-        _ => Some(context),
-    })
+impl Memory {
+    fn of(args: &KeyArgs) -> Result<Self, Exit> {
+        let Some(path) = &args.context else { return Ok(Self::Past) };
+        check_option("--context", args.keyspace, &[Eventual, Causal])?;
+        Ok(Self::File(ContextFile::open(path, args.keyspace)?))
+    }
+
+    /// Sends a request with its context.
+    fn call(
+        &self,
+        client: &CommandClient,
+        args: &KeyArgs,
+        request: &Request,
+    ) -> kv_client::Result<Response> {
+        let call = |request: &Request| client.call(request);
+        let file = match self {
+            Self::File(file) => file,
+            Self::Past => return client.past().carry(args.keyspace, request, call),
+            Self::None => return call(request),
+        };
+
+        let context = match args.keyspace {
+            // In `eventual`, a context only says what a write replaces. A read receives one, but sends none.
+            Eventual if !request.is_write() => None,
+            // A write without a context would replace all values. With an empty context, it replaces none.
+            Eventual if file.context.is_empty() => Some(Context::default().to_text()),
+            _ => Some(file.context.clone()),
+        };
+        call(&request.clone().header(CONTEXT, context))
+    }
 }
 
 fn path_of(args: &KeyArgs) -> String {
@@ -235,32 +278,34 @@ fn path_of(args: &KeyArgs) -> String {
 /// Runs a command that is one [`exchange`].
 fn run_exchange(
     args: &KeyArgs,
+    memory: Memory,
     request: &Request,
     print: impl FnOnce(&Response, Option<Value>) -> Result<(), Exit>,
 ) -> Result<(), Exit> {
-    args.target.run(|client| exchange(client, args, request, print))
+    args.target.run(|client| exchange(client, args, memory, request, print))
 }
 
 /// Sends a request, stores the new context, and passes a successful response to `print` with its receipt.
 fn exchange(
     client: &CommandClient,
     args: &KeyArgs,
+    mut memory: Memory,
     request: &Request,
     print: impl FnOnce(&Response, Option<Value>) -> Result<(), Exit>,
 ) -> Result<(), Exit> {
-    let result = client.call(request);
+    let result = memory.call(client, args, request);
 
     // A read that finds no value has a context and a receipt, too.
     let response = match &result {
         Ok(response) => Some(response),
         Err(error) => error.response(),
     };
-    let header = |name| response.and_then(|response| response.header(name));
-    if let (Some(path), Some(context)) = (&args.context, header(CONTEXT)) {
-        context_file::store(path, context)?;
+    if let (Memory::File(file), Some(response)) = (&mut memory, response) {
+        file.update(response)?;
     }
 
-    let receipt: Option<Value> = header(RECEIPT).and_then(|text| text.parse().ok());
+    let receipt = response.and_then(|response| response.header(RECEIPT));
+    let receipt: Option<Value> = receipt.and_then(|text| text.parse().ok());
     if let Some(receipt) = &receipt
         && !is_json()
     {

@@ -5,8 +5,6 @@
 //! problems with their effects and remedies, and says which members are *safe to stop*, because no quorum needs them.
 //! `kv ready` instead asks each node whether it can serve, and `kv report` saves what the members have recorded lately.
 
-use std::fs::{self, File};
-use std::io::Write;
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -15,8 +13,9 @@ use kv_client::http::{Address, Request};
 use kv_core::cluster::health::{Diagnosis, Finding, Presence};
 use serde_json::json;
 
-use super::args::TargetArgs;
+use super::args::{Access, TargetArgs};
 use super::command_client::CommandClient;
+use crate::cli::files::{FileKind, OutputFile, PUBLIC};
 use crate::cli::{Exit, Kind, report_done, tell, warn};
 use crate::service::monitor::{ClusterReport, Recording};
 
@@ -24,6 +23,9 @@ use crate::service::monitor::{ClusterReport, Recording};
 const ANSWER_WAIT_MS: u64 = 1_500;
 /// The pause between two checks of a member.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// An earlier report may be all that is left of an incident, so it is never replaced.
+const REPORT: FileKind = FileKind { name: "a report", mode: PUBLIC, may_replace: |_| false };
 
 /// The request for the state of the cluster, which the node collects anew from the members.
 pub(super) fn fresh_report() -> Request {
@@ -59,16 +61,17 @@ pub(super) fn diagnosis_text(Diagnosis { headline, findings, members, .. }: &Dia
 
 /// Runs `kv ready`.
 pub(crate) fn ready(target: &TargetArgs, wait: Duration) -> Result<(), Exit> {
-    retry(wait, || target.addr.iter().try_for_each(|address| check_ready(target, address)))?;
+    // Each node is asked by itself, so the nodes need not be of one cluster.
+    let access = TargetArgs { token_file: None, ..target.clone() }.access()?;
+    retry(wait, || target.addr.iter().try_for_each(|address| check_ready(&access, address)))?;
 
     let message = if target.addr.len() == 1 { "the node is ready" } else { "all nodes are ready" };
     report_done(&json!({ "ready": true }), message)
 }
 
 /// Asks one node whether it is ready. The failure always names the node.
-fn check_ready(target: &TargetArgs, address: &Address) -> Result<(), Exit> {
-    let only_this = TargetArgs { addr: vec![address.clone()], token_file: None, ..target.clone() };
-    let client = only_this.builder()?.build()?;
+fn check_ready(access: &Access, address: &Address) -> Result<(), Exit> {
+    let client = access.builder(vec![address.clone()])?.build()?;
     let request = Request::get("/ready").wait(Duration::from_millis(ANSWER_WAIT_MS));
     let Err(error) = client.call(&request) else { return Ok(()) };
 
@@ -125,23 +128,13 @@ fn check_safe_to_stop(client: &CommandClient, name: &str) -> Result<(), Exit> {
 
 /// Runs `kv report`.
 pub(crate) fn save_report(target: &TargetArgs, path: &Path) -> Result<(), Exit> {
+    let file = OutputFile::check(path, &REPORT)?;
     target.run(|client| {
         let response =
             client.call(&Request::get("/v1/cluster/recording").wait(Duration::from_secs(60)))?;
         let Recording { latest, missing, moments, .. } = response.parse()?;
 
-        let name = path.to_string_lossy();
-        let failed = |error| {
-            Exit::misuse(format!(
-                "{name} cannot be written: {error}; nothing was saved. Choose another file"
-            ))
-        };
-        let mut file = File::create_new(path).map_err(failed)?;
-        if let Err(error) = file.write_all(&response.body) {
-            // Remove the partial file. If that fails too, the error of the write is still the one to report.
-            let _ = fs::remove_file(path);
-            return Err(failed(error));
-        }
+        file.write(&response.body)?;
 
         if !missing.is_empty() {
             warn(&format!(
@@ -152,6 +145,7 @@ pub(crate) fn save_report(target: &TargetArgs, path: &Path) -> Result<(), Exit> 
         // The recording reaches from its oldest moment to the latest one.
         let seconds =
             moments.first().map_or(0, |first| latest.at_ms.saturating_sub(first.at_ms) / 1_000);
+        let name = path.to_string_lossy();
         let message = format!(
             "saved the last {} min {} s in {name}; open it in any console",
             seconds / 60,

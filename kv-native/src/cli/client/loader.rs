@@ -2,7 +2,8 @@
 //!
 //! A *record* is a key with all its values. Several values are *siblings*, left by concurrent writes, and each needs a
 //! write of its own. The `Loader` gathers the writes into a request, while the `Writer` sends the previous request on
-//! another thread. With only one request under way, memory stays bounded, and a later record of a key wins.
+//! another thread. With only one request under way, memory stays bounded, and a later record of a key wins. A record is
+//! never divided among requests, so the node can check all its siblings before it replaces anything.
 //!
 //! If a node fails, its writes are repeated at the next node, even if their outcome is unknown. That is harmless,
 //! because a record replaces all values of its key. One risk remains: the first attempt may arrive late, and overwrite
@@ -18,17 +19,18 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use indicatif::{HumanCount, ProgressBar};
 use kv_client::http::{Method, Request};
-use kv_client::{Client, Error, ErrorKind, Record};
-use kv_core::model::request::strong::OPERATIONS_MAX;
+use kv_client::{Error, ErrorKind};
+use kv_core::model::request::strong::{OPERATIONS_MAX, TTL_MAX};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::command_client::CommandClient;
+use super::present_keys::Incoming;
 use crate::api::http::query::encoded;
 use crate::api::v1::bodies::auth::KeyspaceName;
 use crate::cli::{Exit, Kind};
 
-/// The most bytes of keys and values in one request, unless it has only one value.
+/// The most bytes of keys and values in one request, unless it has only one record.
 const REQUEST_BYTES_MAX: usize = 256 << 10;
 
 /// The pause before failed writes are sent again.
@@ -66,9 +68,6 @@ struct Operation {
     ttl_ms: Option<u64>,
     /// Whether the write joins the earlier ones of its record, instead of replacing the present values.
     sibling: bool,
-    /// Whether this is the last write of its record.
-    #[serde(skip)]
-    is_last: bool,
     /// The line of the input from which the record comes.
     #[serde(skip)]
     line: Option<u64>,
@@ -84,10 +83,15 @@ pub(crate) fn load(
     past_participle: &str,
     feed: impl FnOnce(&mut Loader) -> Result<(), Exit>,
 ) -> Result<u64, Exit> {
-    let client = client.without_write_tracking();
     // The channel has no buffer, so the loader waits until the writer has finished the previous request.
     let (requests, received) = mpsc::sync_channel::<Batch>(0);
-    let mut writer = Writer { client, bar, unknown: BTreeSet::new(), repeated: HashSet::new() };
+    let mut writer = Writer {
+        client,
+        bar,
+        unknown: BTreeSet::new(),
+        repeated: HashSet::new(),
+        has_written_part: false,
+    };
     let result = thread::scope(|scope| {
         let written =
             scope.spawn(|| received.into_iter().try_for_each(|batch| writer.write(batch)));
@@ -116,7 +120,8 @@ pub(crate) fn load(
     };
 
     let fix = if exit.kind() == Kind::Usage { "correct that and " } else { "" };
-    let exit = if count > 0 { exit.into_kind(Kind::Partial) } else { exit };
+    let exit =
+        if count > 0 || writer.has_written_part { exit.into_kind(Kind::Partial) } else { exit };
     let summary = format!(
         "In all, {} {past_participle}. You can safely {fix}run the command again",
         keys_with_verb(count)
@@ -149,18 +154,11 @@ fn unknown_outcome_failure(keys: &[String]) -> Option<Exit> {
 }
 
 impl Loader {
-    /// Replaces the values of a key by those of the record, or deletes the key if there are none. An error names the
-    /// `line`.
+    /// Replaces the values of a key by those of the record, or deletes the key if there are none.
     pub(crate) fn add(
         &mut self,
-        keyspace: KeyspaceName,
-        record: Record,
-        line: Option<u64>,
+        Incoming { keyspace, record, line }: Incoming,
     ) -> Result<(), Exit> {
-        if keyspace != self.batch.keyspace || self.keys.contains(&record.key) {
-            self.pass_to_writer()?;
-        }
-
         // Each write is a value with its lifetime, or a delete if it has no value. The first write replaces all present
         // values, and the others become its siblings. A record lists its newest value first, so the values are written
         // in reverse, which keeps that value the newest.
@@ -174,24 +172,23 @@ impl Loader {
             writes.push((Some(value), *lifetime));
         }
 
-        for (position, (value, lifetime)) in writes.iter().enumerate() {
-            let bytes = record.key.len() + value.map_or(0, Bytes::len);
-            let is_full = self.batch.operations.len() == OPERATIONS_MAX
-                || REQUEST_BYTES_MAX < self.bytes + bytes;
-            if is_full {
-                self.pass_to_writer()?;
-            }
+        let value_bytes: usize = record.values.iter().map(Bytes::len).sum();
+        let bytes = writes.len() * record.key.len() + value_bytes;
+        let is_full = OPERATIONS_MAX < self.batch.operations.len() + writes.len()
+            || REQUEST_BYTES_MAX < self.bytes + bytes;
+        if is_full || keyspace != self.batch.keyspace || self.keys.contains(&record.key) {
+            self.pass_to_writer()?;
+        }
 
-            self.bytes += bytes;
-            self.batch.keyspace = keyspace;
+        self.bytes += bytes;
+        self.batch.keyspace = keyspace;
+        for (position, (value, lifetime)) in writes.iter().enumerate() {
             self.batch.operations.push(Operation {
                 action: if value.is_some() { "put" } else { "delete" },
                 key: encoded(&record.key),
                 value_base64: value.map(|value| STANDARD.encode(value)),
-                // Less than a millisecond may be left, but zero is not a valid lifetime.
-                ttl_ms: lifetime.map(|lifetime| (lifetime.as_millis() as u64).max(1)),
+                ttl_ms: lifetime.map(accepted_millis),
                 sibling: position > 0,
-                is_last: position + 1 == writes.len(),
                 line,
             });
         }
@@ -213,14 +210,21 @@ impl Loader {
     }
 }
 
+/// The nearest lifetime that a node accepts. Less than a millisecond may be left, but zero is not a valid lifetime.
+fn accepted_millis(lifetime: Duration) -> u64 {
+    lifetime.as_millis().clamp(1, TTL_MAX.as_millis().into()) as u64
+}
+
 /// Sends one request after the other. Its sets name keys as `KEYSPACE/KEY`, percent-encoded.
 struct Writer<'a> {
-    client: &'a Client,
+    client: &'a CommandClient,
     bar: &'a ProgressBar,
     /// The keys that may or may not have the values of their last records.
     unknown: BTreeSet<String>,
     /// The keys whose write was repeated after an unknown outcome. The first attempt may still take effect.
     repeated: HashSet<String>,
+    /// Whether a record has failed after its first write, which has replaced the values of its key.
+    has_written_part: bool,
 }
 
 impl Writer<'_> {
@@ -259,7 +263,9 @@ impl Writer<'_> {
         loop {
             let errors = send(self.client, keyspace, operations)?;
             let Err(error) = self.keep_failed(keyspace, operations, errors) else { return Ok(()) };
-            if error.kind() != ErrorKind::Unavailable || began.elapsed() >= self.client.timeout() {
+            if error.kind() != ErrorKind::Unavailable
+                || began.elapsed() >= self.client.for_reads().timeout()
+            {
                 return Err(error);
             }
             thread::sleep(REPEAT_PAUSE);
@@ -279,16 +285,21 @@ impl Writer<'_> {
     ) -> kv_client::Result<()> {
         let mut failed_keys = Vec::new();
         for of_key in operations.chunk_by(|one, next| one.key == next.key) {
-            let last = &of_key[of_key.len() - 1];
-            let Some(mut error) = errors.drain(..of_key.len()).flatten().next() else {
-                // A record may be split across two requests. It counts in the one that has its last write.
-                if last.is_last {
-                    self.bar.inc(1);
-                }
+            let mut errors_of_key = errors.drain(..of_key.len()).enumerate();
+            let failure = errors_of_key.find_map(|(position, error)| Some((position, error?)));
+            let Some((position, mut error)) = failure else {
+                self.bar.inc(1);
                 continue;
             };
+
+            let name = of_key[0].name_in(keyspace);
+            if position > 0 {
+                // The key has only some of its siblings, and is listed as unknown unless a repetition completes it.
+                self.has_written_part = true;
+                self.repeated.insert(name.clone());
+            }
             if error.kind() == ErrorKind::Unknown {
-                self.repeated.insert(last.name_in(keyspace));
+                self.repeated.insert(name);
                 error = Error::new(ErrorKind::Unavailable, error.code(), error.to_string());
             }
             failed_keys.push((error, of_key.to_vec()));
@@ -310,7 +321,7 @@ impl Operation {
 
 /// Sends one request, and returns the failure of each operation, if it has one. Fails if nothing at all was changed.
 fn send(
-    client: &Client,
+    client: &CommandClient,
     keyspace: KeyspaceName,
     operations: &[Operation],
 ) -> kv_client::Result<VecDeque<Option<Error>>> {
@@ -325,7 +336,9 @@ fn send(
     }
 
     let request = Request::new(Method::POST, format!("/v1/{}/import", keyspace.name()));
-    let response = match client.call_with_retries(&request.json(&Import { operations })) {
+    let call = |request: &Request| client.without_write_tracking().call_with_retries(request);
+    let response = match client.past().carry(keyspace, &request.json(&Import { operations }), call)
+    {
         Ok(response) => response,
         Err(error) if error.kind() == ErrorKind::Unknown => {
             // The whole request has an unknown outcome, and so has each of its operations.
@@ -334,10 +347,17 @@ fn send(
         Err(error) => return Err(error),
     };
 
-    let Imported { failures } = response.parse()?;
+    let Imported { failures } = match response.parse() {
+        Ok(imported) => imported,
+        Err(error) => {
+            // The node has carried out the request, but it is unknown with which result.
+            let unknown = Error::new(ErrorKind::Unknown, error.code(), error.to_string());
+            return Ok(vec![Some(unknown); operations.len()].into());
+        }
+    };
     if !failures.is_empty() {
         // Another node may reach the replicas that this one cannot.
-        client.avoid(&response.node);
+        client.for_reads().avoid(&response.node);
     }
 
     let mut errors = vec![None; operations.len()];

@@ -1,53 +1,61 @@
-//! `kv export`, `kv import` and `kv delete --prefix`: the commands that go through many keys, with a progress bar.
+//! `kv export` and `kv delete --prefix`: commands that go through many keys, with a progress bar.
 //!
-//! An export prints one *record*, a key with all its values, as a line of JSON, and an import reads such lines. An
-//! import passes its records to the `Loader`, which writes them in large requests. Deleting a prefix takes one
-//! transaction if all its keys are in one shard of `strong`. Otherwise, the keys are scanned and passed to the loader
-//! without values, which deletes them.
+//! An export prints one *record*, a key with all its values, as a line of JSON. Deleting a prefix takes one transaction
+//! if all its keys are in one shard of `strong`. Otherwise, the keys are scanned and passed to the `Loader` without
+//! values, which deletes them.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, BufRead, BufReader, IsTerminal, Read};
-use std::path::Path;
+use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use indicatif::ProgressBar;
 use kv_client::http::{Method, Request, encoded};
-use kv_client::{Client, ErrorKind, Outcome, Record, Scan, Step, Transaction};
+use kv_client::{Client, ErrorKind, Outcome, Record, Step, Transaction};
+use serde::Serialize;
 use serde_json::json;
 
-use super::args::{ImportArgs, KeyArgs, PrefixArgs};
+use super::args::{KeyArgs, PrefixArgs};
 use super::command_client::CommandClient;
 use super::get_put_delete::wildcard_advice;
-use super::loader::{Loader, keys, load};
-use super::record::{AsJson, parse};
-use super::scan::{ALL_RECORDS, first_page_request, for_each_page, start_scan};
+use super::loader::{keys, load};
+use super::present_keys::Incoming;
+use super::record::AsJson;
+use super::scan::{ALL_RECORDS, first_page_request, for_each_page, read_page};
 use crate::api::v1::bodies::auth::KeyspaceName::{self, Causal, Strong};
 use crate::api::v1::bodies::leases::LeaseState;
 use crate::cli::{Exit, Kind, is_json, json_line, output, report_done, tell, with_template};
 
-/// The mark with which some editors begin a file.
-const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
-
-/// The longest line of an import, with room for the largest value if JSON escapes each of its bytes.
-const LINE_BYTES_MAX: u64 = 400 << 20;
+/// One line of an export.
+#[derive(Serialize)]
+struct Exported<'a> {
+    keyspace: KeyspaceName,
+    #[serde(flatten)]
+    record: AsJson<'a>,
+}
 
 /// Runs `kv export`.
 pub(crate) fn export(args: &PrefixArgs) -> Result<(), Exit> {
     args.target.run(|client| {
-        let client = client.for_reads();
-
         // On a terminal, the records themselves show the progress.
         let bar = if io::stdout().is_terminal() {
             ProgressBar::hidden()
         } else {
             key_counter("exported")
         };
-        let scan = start_scan(client, &client.causal(), args, first_page_request(args));
-        let exported = for_each_page(scan, ALL_RECORDS, |mut page| {
-            replace_leases_by_lifetimes(client, &mut page)?;
+
+        // One replica of `causal` alone may lack acknowledged writes.
+        let needs_all_replicas = args.keyspace == Causal && !args.stale;
+        let first =
+            first_page_request(args).option("read", needs_all_replicas.then_some("complete"));
+        let read = |request: &Request| read_page(client, args, request);
+        let line = |record: &Record| {
+            json_line(&Exported { keyspace: args.keyspace, record: AsJson(record) })
+        };
+
+        let exported = for_each_page(&first, ALL_RECORDS, read, |mut page| {
+            replace_leases_by_lifetimes(client.for_reads(), &mut page)?;
             bar.inc(page.len() as u64);
-            let lines: String = page.iter().map(|record| json_line(&AsJson(record))).collect();
+            let lines: String = page.iter().map(line).collect();
             output(lines.as_bytes())
         });
         exported.map_err(|exit| match exit.kind() {
@@ -83,77 +91,6 @@ fn time_left(client: &Client, lease: &str) -> Result<Duration, Exit> {
         Ok(response) => Ok(Duration::from_millis(response.parse::<LeaseState>()?.ttl_ms)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Duration::ZERO),
         Err(error) => Err(error.into()),
-    }
-}
-
-/// Runs `kv import`.
-pub(crate) fn import(ImportArgs { target, keyspace, file }: &ImportArgs) -> Result<(), Exit> {
-    let is_piped = file == Path::new("-");
-    let name = if is_piped { "standard input".into() } else { file.display().to_string() };
-    let mut input: Box<dyn BufRead> = if is_piped {
-        Box::new(io::stdin().lock())
-    } else {
-        let file = File::open(file).map_err(|error| unreadable(&name, &error))?;
-        Box::new(BufReader::new(file))
-    };
-    if is_piped && io::stdin().is_terminal() {
-        tell("reading records from the terminal, one per line; end them with Ctrl-D");
-    }
-
-    target.run(|client| {
-        let feed = |loader: &mut Loader| add_lines(&mut input, &name, *keyspace, loader);
-        let count = load(client, &key_counter("imported"), "imported", feed)?;
-        let message = format!("imported {} into {}", keys(count), keyspace.name());
-        report_done(&json!({ "imported": count }), &message)
-    })
-}
-
-/// Passes the record in each line to the loader. Errors call the input `name`.
-fn add_lines(
-    input: &mut impl BufRead,
-    name: &str,
-    keyspace: KeyspaceName,
-    loader: &mut Loader,
-) -> Result<(), Exit> {
-    let mut line = Vec::new();
-    for number in 1.. {
-        line.clear();
-        let read = input.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line);
-        let length = read.map_err(|error| unreadable(name, &error))?;
-        if length == 0 {
-            break;
-        }
-        if line.trim_ascii().is_empty() {
-            continue;
-        }
-
-        let refused = |reason| {
-            Exit::misuse(format!("line {number} of {name} cannot be imported: {reason}"))
-                .with("line", number)
-        };
-        let json = line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&line).trim_ascii_end();
-        let record = parse(json).map_err(refused)?;
-        check_fits(keyspace, &record).map_err(refused)?;
-        loader.add(keyspace, record, Some(number))?;
-    }
-    Ok(())
-}
-
-fn unreadable(name: &str, error: &io::Error) -> Exit {
-    Exit::misuse(format!("{name} cannot be read: {error}"))
-}
-
-/// Refuses a record of which the keyspace would lose a part.
-fn check_fits(keyspace: KeyspaceName, record: &Record) -> Result<(), String> {
-    match keyspace {
-        Causal | Strong if record.values.len() > 1 || record.concurrent_delete => {
-            Err("it has concurrent writes, which only the eventual keyspace keeps; merge them"
-                .into())
-        }
-        Causal if record.lifetimes.iter().any(Option::is_some) => {
-            Err("it has ttl_ms, but the causal keyspace has no lifetimes".into())
-        }
-        _ => Ok(()),
     }
 }
 
@@ -211,17 +148,20 @@ fn delete_one_by_one(
         .option("read", (keyspace == Causal).then_some("complete"));
 
     load(client, &key_counter("deleted"), "deleted", |loader| {
-        for record in Scan::new(client.for_reads(), first) {
-            let without_values = Record { key: record?.key, ..Record::default() };
-            let input_line = None;
-            loader.add(keyspace, without_values, input_line)?;
-        }
+        let read = |request: &Request| client.read(keyspace, request);
+        for_each_page(&first, ALL_RECORDS, read, |page| {
+            for Record { key, .. } in page {
+                let without_values = Record { key, ..Record::default() };
+                loader.add(Incoming { keyspace, record: without_values, line: None })?;
+            }
+            Ok(())
+        })?;
         Ok(())
     })
 }
 
 /// A progress bar that counts keys. `done` says what happens to them, such as "imported".
-fn key_counter(done: &str) -> ProgressBar {
+pub(super) fn key_counter(done: &str) -> ProgressBar {
     let bar = if is_json() { ProgressBar::hidden() } else { ProgressBar::new_spinner() };
     with_template(bar, &format!("{{spinner}} {{human_pos}} keys {done}"))
 }

@@ -14,7 +14,9 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
+use crate::api::http::query::{decoded, encoded};
 use crate::api::v1::bodies::Base64;
+use crate::api::v1::bodies::auth::KeyspaceName;
 
 /// The one form that `--json` uses for a record.
 pub(crate) struct AsJson<'a>(pub(crate) &'a Record);
@@ -72,11 +74,15 @@ fn millis(lifetime: Duration) -> u64 {
 
 /// The field `NAME` for text, which is UTF-8 without zero bytes, and otherwise `NAME_base64`.
 pub(super) fn text_or_base64_field(name: &str, bytes: &Bytes) -> Map<String, Value> {
-    let field = match str::from_utf8(bytes) {
-        Ok(text) if !text.contains('\0') => (name.to_owned(), json!(text)),
-        _ => (format!("{name}_base64"), json!(Base64(bytes.clone()))),
+    let field = match as_text(bytes) {
+        Some(text) => (name.to_owned(), json!(text)),
+        None => (format!("{name}_base64"), json!(Base64(bytes.clone()))),
     };
     Map::from_iter([field])
+}
+
+fn as_text(bytes: &[u8]) -> Option<&str> {
+    str::from_utf8(bytes).ok().filter(|text| !text.contains('\0'))
 }
 
 /// One line for each value: the key, a tab and the value.
@@ -101,6 +107,7 @@ pub(super) fn printed(bytes: &[u8]) -> String {
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields, expecting = r#"a record such as {"key": "a", "value": "b"}"#)]
 struct Line {
+    keyspace: Option<KeyspaceName>,
     key: Option<String>,
     key_base64: Option<Base64>,
     value: Option<String>,
@@ -109,9 +116,8 @@ struct Line {
     siblings: Vec<Sibling>,
     concurrent_delete: bool,
     deleted: bool,
-    // The next four fields are ignored, because they describe the cluster that the record comes from.
-    #[serde(rename = "revision")]
-    _revision: IgnoredAny,
+    // The next four fields are not stored, because they describe the cluster that the record comes from.
+    revision: Option<IgnoredAny>,
     #[serde(rename = "created")]
     _created: IgnoredAny,
     #[serde(rename = "version")]
@@ -130,13 +136,62 @@ struct Sibling {
     ttl_ms: Option<u64>,
 }
 
+/// What a line of an import says.
+#[derive(Debug)]
+pub(super) struct Parsed {
+    pub(super) record: Record,
+    /// The keyspace that the record comes from, if the line shows that.
+    pub(super) keyspace: Option<KeyspaceName>,
+    pub(super) key_origin: KeyOrigin,
+}
+
+/// How a line seems to write its key. The HTTP API has records of almost the same form, but percent-encodes their keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum KeyOrigin {
+    Base64,
+    /// The API cannot have written the line, or the key has no escapes.
+    Literal,
+    /// The API may have written the line, and `kv export` cannot.
+    Http,
+    /// The API may have written the line, but so may `kv export` of release 0.5.0, which names no keyspace.
+    EarlierExportOrHttp,
+}
+
+impl Line {
+    /// `json` is the text of this line.
+    fn key_origin(&self, json: &[u8]) -> KeyOrigin {
+        let (Some(key), None) = (&self.key, &self.key_base64) else { return KeyOrigin::Base64 };
+        let has_escapes =
+            key.contains('%') && decoded(key).is_some_and(|bytes| encoded(&bytes) == *key);
+        let has_text =
+            self.value.is_some() || self.siblings.iter().any(|sibling| sibling.value.is_some());
+        if !has_escapes || has_text || self.keyspace.is_some() {
+            return KeyOrigin::Literal;
+        }
+
+        // An export has base64 only for what is not text, and sorts its fields by their names.
+        let of_siblings = self.siblings.iter().flat_map(|sibling| &sibling.value_base64);
+        let mut values = self.value_base64.iter().chain(of_siblings);
+        let has_encoded_text = values.any(|value| as_text(&value.0).is_some());
+        let is_unsorted = self.revision.is_some() && json.starts_with(br#"{"key""#);
+        if has_encoded_text || is_unsorted {
+            KeyOrigin::Http
+        } else {
+            KeyOrigin::EarlierExportOrHttp
+        }
+    }
+}
+
 /// Reads one line of JSON. The error says what is wrong with it.
-pub(super) fn parse(line: &[u8]) -> Result<Record, String> {
-    let line: Line = serde_json::from_slice(line).map_err(|error| {
+pub(super) fn parse(json: &[u8]) -> Result<Parsed, String> {
+    let line: Line = serde_json::from_slice(json).map_err(|error| {
         // The parser sees only one line, so its "line 1" says nothing about the position in the file.
         let reason = error.to_string().replace(" at line 1 column ", " at column ");
         if error.is_data() { reason } else { format!("it is not JSON ({reason})") }
     })?;
+    let key_origin = line.key_origin(json);
+    // Exports of earlier releases name no keyspace, but only records of `strong` have a revision.
+    let keyspace = line.keyspace.or_else(|| line.revision.map(|_| KeyspaceName::Strong));
     let Line { value, value_base64, ttl_ms, mut siblings, concurrent_delete, .. } = line;
 
     let has_value = value.is_some() || value_base64.is_some();
@@ -158,7 +213,7 @@ pub(super) fn parse(line: &[u8]) -> Result<Record, String> {
         record.values.push(decode_field("value", sibling.value, sibling.value_base64)?);
         record.lifetimes.push(sibling.ttl_ms.map(Duration::from_millis));
     }
-    Ok(record)
+    Ok(Parsed { record, keyspace, key_origin })
 }
 
 /// The bytes in the field `NAME` or `NAME_base64`. If both are given they must agree, as somebody may have edited only
@@ -187,7 +242,30 @@ mod tests {
             ..Record::default()
         };
         for record in [Record { key: "deleted".into(), ..Record::default() }, record] {
-            assert_eq!(parse(json!(AsJson(&record)).to_string().as_bytes()), Ok(record));
+            assert_eq!(
+                parse(json!(AsJson(&record)).to_string().as_bytes()).unwrap().record,
+                record
+            );
+        }
+    }
+
+    #[test]
+    fn a_record_of_the_api_is_told_from_an_export() {
+        use KeyOrigin::{EarlierExportOrHttp, Http, Literal};
+        for (line, origin) in [
+            (r#"{"key":"a%2Fb","value_base64":"YQ=="}"#, Http),
+            (r#"{"key":"a%2Fb","siblings":[{"value_base64":"YQ=="}]}"#, Http),
+            (r#"{"key":"a%2Fb","revision":1,"created":1,"value_base64":"/w=="}"#, Http),
+            (
+                r#"{"created":1,"key":"a%2Fb","revision":1,"value_base64":"/w=="}"#,
+                EarlierExportOrHttp,
+            ),
+            (r#"{"key":"a%2Fb","keyspace":"causal","value_base64":"/w=="}"#, Literal),
+            (r#"{"key":"a%2Fb","value":"a"}"#, Literal),
+            (r#"{"key":"url/a%20b","value_base64":"YQ=="}"#, Literal),
+            (r#"{"key":"100%","value_base64":"YQ=="}"#, Literal),
+        ] {
+            assert_eq!(parse(line.as_bytes()).unwrap().key_origin, origin, "{line}");
         }
     }
 

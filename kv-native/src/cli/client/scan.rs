@@ -3,20 +3,23 @@
 //! A node returns the keys in *pages*, one for each request. The command prints each page as it arrives, except with
 //! `--separator`, which lists one level of a tree: with `/`, the keys `a/1`, `a/2` and `b` are printed as `a/` and `b`.
 //!
-//! In `causal`, the scan carries a *context*, the record of what the user has seen, which `--context` keeps in a file.
-//! `kv export` shares the functions that read the pages.
+//! In `causal`, the scan sees no less than the user's earlier commands, or than the file of `--context` says. Other
+//! commands share the functions that read the pages.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use kv_client::http::{Request, encoded};
-use kv_client::{Client, Record, Scan};
+use kv_client::Record;
+use kv_client::http::{Request, Response, encoded};
+use serde::Deserialize;
 use serde_json::json;
 
 use super::args::{PrefixArgs, ScanArgs, check_option};
-use super::context_file;
+use super::command_client::CommandClient;
+use super::context_file::ContextFile;
 use super::get_put_delete::wildcard_advice;
 use super::record::{AsJson, lines, printed, text_or_base64_field};
+use crate::api::http::names::CONTEXT;
 use crate::api::v1::bodies::auth::KeyspaceName::{Causal, Eventual, Strong};
 use crate::cli::{Exit, is_json, json_line, output, report, warn};
 
@@ -25,6 +28,14 @@ const PAGE_KEYS: u32 = 1_000;
 
 /// The `limit` of a scan that runs to its end.
 pub(super) const ALL_RECORDS: Option<u32> = None;
+
+/// The response to one request of a scan.
+#[derive(Deserialize)]
+struct Page {
+    records: Vec<Record>,
+    /// Where the next page begins, if there is one.
+    next: Option<String>,
+}
 
 /// Runs `kv scan`.
 pub(crate) fn scan(args: &ScanArgs) -> Result<(), Exit> {
@@ -41,22 +52,20 @@ pub(crate) fn scan(args: &ScanArgs) -> Result<(), Exit> {
         .option("limit", page_keys)
         .option("values", needs_no_values.then_some(false));
 
-    let context = args.context.as_deref().map(context_file::load).transpose()?;
+    let open = |path| ContextFile::open(path, Causal);
+    let mut file = args.context.as_deref().map(open).transpose()?;
     args.keys.target.run(|client| {
-        let client = client.for_reads();
-        let causal = client.causal().with_context(&context.unwrap_or_default());
-        let scan = start_scan(client, &causal, &args.keys, first);
-        let printed = match &args.separator {
-            Some(separator) => print_level(args, scan, separator),
-            None => print_records(args, scan),
+        let read = |request: &Request| {
+            let Some(file) = &mut file else { return read_page(client, &args.keys, request) };
+            let request = request.clone().header(CONTEXT, Some(&file.context));
+            let response = client.call_with_retries(&request)?;
+            file.update(&response)?;
+            Ok(response)
         };
-
-        // The context is stored even after a failure, because the user has seen the pages before it.
-        let stored = match &args.context {
-            Some(path) => context_file::store(path, &causal.context()),
-            None => Ok(()),
-        };
-        printed.and(stored)
+        match &args.separator {
+            Some(separator) => print_level(args, &first, read, separator),
+            None => print_records(args, &first, read),
+        }
     })
 }
 
@@ -93,47 +102,58 @@ pub(super) fn first_page_request(
         .option("read", stale.then_some("stale"))
 }
 
-/// The scan that begins with the request `first`. In the `causal` keyspace, the scan sends and updates the context that
-/// the argument `causal` holds, unless the user has allowed stale reads.
-pub(super) fn start_scan(
-    client: &Client,
-    causal: &kv_client::Causal,
+/// Reads a page of these keys. A stale one does not depend on the user's past.
+pub(super) fn read_page(
+    client: &CommandClient,
     keys: &PrefixArgs,
-    first: Request,
-) -> Scan {
-    let scan = Scan::new(client, first);
-    if keys.keyspace == Causal && !keys.stale { causal.scan_with(scan) } else { scan }
+    request: &Request,
+) -> Result<Response, Exit> {
+    if keys.stale {
+        Ok(client.call_with_retries(request)?)
+    } else {
+        client.read(keys.keyspace, request)
+    }
 }
 
-/// Passes the pages of a scan to `take`, up to a limit, and returns the number of records.
+/// Passes the pages of a scan to `take`, up to a limit, and returns the number of records. `read` sends the request
+/// `first`, and those for the further pages.
 pub(super) fn for_each_page(
-    mut scan: Scan,
+    first: &Request,
     limit: Option<u32>,
+    mut read: impl FnMut(&Request) -> Result<Response, Exit>,
     mut take: impl FnMut(Vec<Record>) -> Result<(), Exit>,
 ) -> Result<usize, Exit> {
     let limit = limit.map_or(usize::MAX, |limit| limit as usize);
     let mut count = 0;
-    while count < limit {
-        let mut records = match scan.next_page() {
-            Ok(Some(records)) => records,
-            Ok(None) => break,
-            Err(error) if count > 0 => return Err(Exit::from(error).also("the scan is incomplete")),
-            Err(error) => return Err(error.into()),
+    let mut request = first.clone();
+    loop {
+        let Page { mut records, next } = match read(&request).and_then(|page| Ok(page.parse()?)) {
+            Ok(page) => page,
+            Err(exit) if count > 0 => return Err(exit.also("the scan is incomplete")),
+            Err(exit) => return Err(exit),
         };
 
         records.truncate(limit - count);
         count += records.len();
         take(records)?;
+
+        if next.is_none() || count == limit {
+            return Ok(count);
+        }
+        request = first.clone().option("after", next);
     }
-    Ok(count)
 }
 
-fn print_records(args: &ScanArgs, scan: Scan) -> Result<(), Exit> {
+fn print_records(
+    args: &ScanArgs,
+    first: &Request,
+    read: impl FnMut(&Request) -> Result<Response, Exit>,
+) -> Result<(), Exit> {
     let print = |page: Vec<Record>| {
         let text: String = page.iter().map(|record| record_text(args, record)).collect();
         output(text.as_bytes())
     };
-    let count = for_each_page(scan, args.limit, print)?;
+    let count = for_each_page(first, args.limit, read, print)?;
 
     // There is advice only if the prefix ends in `*`, which the user may have meant as a wildcard.
     let advice = wildcard_advice(&args.keys.prefix);
@@ -163,7 +183,12 @@ fn record_text(args: &ScanArgs, record: &Record) -> String {
 
 /// Prints one level of the tree: each key is cut after the first separator that follows the prefix, and each result is
 /// printed once, in ascending order. This reads all keys first, because only `strong` lists them in order.
-fn print_level(args: &ScanArgs, scan: Scan, separator: &str) -> Result<(), Exit> {
+fn print_level(
+    args: &ScanArgs,
+    first: &Request,
+    read: impl FnMut(&Request) -> Result<Response, Exit>,
+    separator: &str,
+) -> Result<(), Exit> {
     let prefix_bytes = args.keys.prefix.len();
     let beginning_of = |Record { key, .. }: Record| {
         let after_prefix = key.get(prefix_bytes..).unwrap_or_default();
@@ -174,7 +199,7 @@ fn print_level(args: &ScanArgs, scan: Scan, separator: &str) -> Result<(), Exit>
     };
 
     let mut beginnings = BTreeSet::new();
-    for_each_page(scan, ALL_RECORDS, |page| {
+    for_each_page(first, ALL_RECORDS, read, |page| {
         beginnings.extend(page.into_iter().map(beginning_of));
         Ok(())
     })?;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::NODES_MAX;
-use crate::cli::Exit;
+use crate::cli::{Exit, input};
 use crate::local::{Log, name_at};
 
 const REMOVED: &str = "removed";
@@ -51,7 +51,16 @@ impl Folder<'_> {
     /// Deletes all that `kv play` has written, and nothing else.
     pub(super) fn clear(self) -> Result<(), Exit> {
         let of_nodes = (0..NODES_MAX).flat_map(|index| [self.data(index), self.log(index).0]);
-        for path in of_nodes.chain([self.0.join(REMOVED)]).filter(|path| path.exists()) {
+        let paths: Vec<PathBuf> =
+            of_nodes.chain([self.0.join(REMOVED)]).filter(|path| path.exists()).collect();
+        if let Some(foreign) = paths.iter().find(|path| !is_from_play(path)) {
+            return Err(Exit::misuse(format!(
+                "{} is not from kv play; nothing was deleted. Move it away, or choose another folder with --data DIR",
+                foreign.display()
+            )));
+        }
+
+        for path in paths {
             let removed =
                 if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
             removed.map_err(|error| self.failed(&error))?;
@@ -78,4 +87,24 @@ impl Folder<'_> {
             "cannot write to {folder}: {error}; choose another folder with --data DIR"
         ))
     }
+}
+
+/// Whether a path is a node's data folder, the log beside one, or a folder with nothing but those.
+fn is_from_play(path: &Path) -> bool {
+    let Ok(entries) = fs::read_dir(path) else {
+        let is_log = path.extension().is_some_and(|extension| extension == "log");
+        return is_log && (path.with_extension("").join("lock").is_file() || is_log_of_node(path));
+    };
+    // A node creates this file before any other.
+    path.join("lock").is_file() || entries.flatten().all(|entry| is_from_play(&entry.path()))
+}
+
+/// Whether a log without a data folder is empty, or begins as that of a node does: with a time, or with an error.
+fn is_log_of_node(path: &Path) -> bool {
+    let first_line =
+        fs::File::open(path).and_then(|file| input::read_line(io::BufReader::new(file)));
+    first_line.is_ok_and(|line| {
+        let first_word = line.split(' ').next().unwrap_or_default();
+        matches!(first_word, "" | "kv:") || humantime::parse_rfc3339(first_word).is_ok()
+    })
 }

@@ -24,7 +24,26 @@ use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::SimArgs;
+use crate::cli::files::{FileKind, OutputFile, PUBLIC};
 use crate::cli::{Exit, is_json, json_line, replay};
+
+/// The files of `--save`. Each begins with comments.
+const LINK: FileKind = FileKind {
+    name: "a share link",
+    mode: PUBLIC,
+    may_replace: |text| {
+        let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
+        matches!(lines[..], [link] if share_link::decode(link).is_ok())
+    },
+};
+const SCRIPT: FileKind = FileKind {
+    name: "a script",
+    mode: PUBLIC,
+    may_replace: |text| {
+        let first_command = text.lines().find(|line| !line.starts_with('#'));
+        first_command.is_some_and(|line| line.starts_with("begin ")) && text.contains("\n---")
+    },
+};
 
 /// What the threads report.
 pub(super) enum Progress {
@@ -295,14 +314,16 @@ fn save(folder: &Path, seed: u64, report: &Report) -> Result<PathBuf, String> {
     }
     let _ = writeln!(text, "{}", share_link::encode(&report.run));
 
-    let write = |file: &Path, text: &str| {
-        let written = fs::create_dir_all(folder).and_then(|()| fs::write(file, text));
-        written.map_err(|error| format!("cannot write {}: {error}", file.display()))
+    fs::create_dir_all(folder)
+        .map_err(|error| format!("cannot write to {}: {error}", folder.display()))?;
+    let write = |path: &Path, kind, text: &str| {
+        let written = OutputFile::check(path, kind).and_then(|file| file.write(text.as_bytes()));
+        written.map_err(|exit| exit.message().to_owned())
     };
     let file = folder.join(format!("seed-{seed}.link"));
-    write(&file, &text)?;
+    write(&file, &LINK, &text)?;
     if let Some(script) = scenario::of(report) {
-        write(&folder.join(format!("seed-{seed}.script")), &script)?;
+        write(&folder.join(format!("seed-{seed}.script")), &SCRIPT, &script)?;
     }
     Ok(file)
 }

@@ -16,8 +16,20 @@ use kv_sim::trial::Report;
 use serde_json::{Map, Value, json};
 
 use super::Seeds;
+use crate::cli::files::{FileKind, PUBLIC};
 
 const MICROS_PER_HOUR: u64 = 3_600_000_000;
+
+/// The file of `--report`.
+pub(super) const REPORT: FileKind = FileKind {
+    name: "the report of a search",
+    mode: PUBLIC,
+    may_replace: |text| {
+        let first_line = text.lines().next().unwrap_or_default();
+        first_line.ends_with(" of simulated time.")
+            || first_line.starts_with("Interrupted. Of the seeds")
+    },
+};
 
 /// The totals so far.
 #[derive(Default)]

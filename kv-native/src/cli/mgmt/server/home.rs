@@ -5,6 +5,7 @@
 //! KV_HOME/lock            locked while the registry changes
 //! KV_HOME/data/NAME/      the data folder of a node
 //! KV_HOME/logs/NAME.log   the log of a node, over all its starts
+//! KV_HOME/clusters/       what the other commands remember
 //! ```
 
 use std::fs::{self, File, TryLockError};
@@ -13,6 +14,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::cli::Exit;
+use crate::cli::state::default_home;
 use crate::local::Log;
 
 /// How long to wait for the lock. Others hold it only while they start processes.
@@ -33,7 +35,7 @@ pub(super) struct Lock {
 impl Home {
     /// Opens the given folder, or else the user's default folder; creates it if necessary.
     pub(super) fn open(given: Option<&Path>) -> Result<Self, Exit> {
-        let path = given.map(Path::to_owned).or_else(default_path).ok_or_else(|| {
+        let path = given.map(Path::to_owned).or_else(default_home).ok_or_else(|| {
             Exit::failed("your home folder is unknown; choose a folder with KV_HOME or --home DIR")
         })?;
 
@@ -97,13 +99,4 @@ impl Home {
             }
         }
     }
-}
-
-/// The default folder, below the XDG state directory.
-fn default_path() -> Option<PathBuf> {
-    let state = match std::env::var_os("XDG_STATE_HOME").map(PathBuf::from) {
-        Some(path) if path.is_absolute() => path,
-        _ => std::env::home_dir()?.join(".local/state"),
-    };
-    Some(state.join("kv"))
 }

@@ -1,25 +1,21 @@
-//! `kv txn`, `kv lease` and `kv history`: the commands that only the `strong` keyspace has.
+//! `kv lease` and `kv history`, which only the `strong` keyspace has.
 //!
-//! A *transaction* carries out conditions, reads and writes atomically. A *lease* is a lifetime that several keys
-//! share. Each change to a shard has a number, its *revision*, and the *history* consists of the earlier revisions that
-//! can still be read. Each command sends one request, and prints the response.
+//! A *lease* is a lifetime that several keys share. Each change to a shard has a number, its *revision*, and the
+//! *history* consists of the earlier revisions that can still be read. Each command sends one request, and prints the
+//! response.
 
 use std::ffi::OsString;
-use std::fs;
-use std::io::{self, Read};
-use std::path::Path;
 use std::time::Duration;
 
 use clap::Subcommand;
 use kv_client::http::{Method, Request};
-use serde_json::Value;
 
 use super::args::{TargetArgs, lease_id};
 use super::record::printed;
 use crate::api::v1::bodies::EncodedKey;
 use crate::api::v1::bodies::leases::{LeaseList, LeaseState, NewLease};
 use crate::api::v1::bodies::strong::{HistoryChange, ShardRevision};
-use crate::cli::{Exit, json_line, report, report_done};
+use crate::cli::{Exit, report, report_done};
 use crate::units;
 
 const LEASES_PATH: &str = "/v1/strong/leases";
@@ -80,25 +76,6 @@ pub(crate) enum HistoryCommand {
         /// Least revision that the shard has afterwards; it can never be lowered again
         revision: u64,
     },
-}
-
-/// Runs `kv txn`.
-pub(crate) fn txn(target: &TargetArgs, file: &Path) -> Result<(), Exit> {
-    let mut body = Vec::new();
-    let read = if file == Path::new("-") {
-        io::stdin().read_to_end(&mut body)
-    } else {
-        fs::File::open(file).and_then(|mut file| file.read_to_end(&mut body))
-    };
-    read.map_err(|error| {
-        Exit::misuse(format!("the transaction cannot be read from {}: {error}", file.display()))
-    })?;
-
-    let request = Request::new(Method::POST, "/v1/strong/transaction").body(body);
-    target.run(|client| {
-        let outcome: Value = client.fetch(&request)?;
-        report(&outcome, &json_line(&outcome))
-    })
 }
 
 /// Runs `kv lease`.

@@ -1,0 +1,226 @@
+//! Reads the input of `kv import`, with one record of JSON in each line.
+//!
+//! A line is refused if it is in doubt, or if its keyspace could store only a part of it.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, IsTerminal, Read, Seek, SeekFrom};
+use std::os::fd::AsFd;
+use std::path::Path;
+
+use indicatif::HumanBytes;
+use kv_client::Record;
+use kv_client::http::Request;
+use kv_core::model::request::SIBLINGS_BYTES_MAX;
+use kv_core::model::settings::Setting;
+use serde::de::IgnoredAny;
+use serde_json::Value;
+
+use crate::api::http::query::decoded;
+use crate::api::v1::bodies::auth::KeyspaceName::{self, Causal, Strong};
+use crate::cli::client::args::{ImportArgs, KeyForm};
+use crate::cli::client::command_client::CommandClient;
+use crate::cli::client::present_keys::Incoming;
+use crate::cli::client::record::{KeyOrigin, Parsed, parse, printed};
+use crate::cli::{Exit, input, tell, warn};
+
+/// The longest line, with room for the largest value if JSON escapes each of its bytes.
+const LINE_BYTES_MAX: u64 = 400 << 20;
+
+/// A longer line is read further only if this much of it is the beginning of JSON.
+const GLANCE_BYTES: u64 = 1 << 20;
+
+/// The input, and the position in it.
+pub(super) struct Lines<'a> {
+    args: &'a ImportArgs,
+    /// What messages call the input.
+    name: String,
+    reader: BufReader<File>,
+    /// Where the input begins, if it is a file.
+    start: Option<u64>,
+    /// The latest line, and its number.
+    line: Vec<u8>,
+    number: u64,
+    /// The settings of the cluster, once a record with siblings has needed them.
+    settings: Option<Value>,
+    has_warned_of_keys: bool,
+}
+
+impl<'a> Lines<'a> {
+    pub(super) fn open(args: &'a ImportArgs) -> Result<Self, Exit> {
+        let is_stdin = args.file == Path::new("-");
+        let name = if is_stdin { "standard input".into() } else { args.file.display().to_string() };
+        let opened = if is_stdin {
+            io::stdin().as_fd().try_clone_to_owned().map(File::from)
+        } else {
+            File::open(&args.file)
+        };
+        let mut file = opened.map_err(|error| unreadable(&name, &error))?;
+
+        if file.is_terminal() {
+            tell("reading records from the terminal, one per line; end them with Ctrl-D");
+        }
+        let is_file = file.metadata().is_ok_and(|metadata| metadata.is_file());
+        Ok(Self {
+            args,
+            name,
+            start: if is_file { file.stream_position().ok() } else { None },
+            reader: BufReader::new(file),
+            line: Vec::new(),
+            number: 0,
+            settings: None,
+            has_warned_of_keys: false,
+        })
+    }
+
+    pub(super) fn can_rewind(&self) -> bool {
+        self.start.is_some()
+    }
+
+    /// Returns to the first line of a file.
+    pub(super) fn rewind(&mut self) -> Result<(), Exit> {
+        let start = self.start.expect("only a file is rewound");
+        self.number = 0;
+        self.reader.seek(SeekFrom::Start(start)).map_err(|error| unreadable(&self.name, &error))?;
+        Ok(())
+    }
+
+    /// The next record, or `None` at the end. The client is asked for the limits on siblings.
+    pub(super) fn next(&mut self, client: &CommandClient) -> Result<Option<Incoming>, Exit> {
+        loop {
+            if !self.read_line()? {
+                return Ok(None);
+            }
+            if !self.json().is_empty() {
+                break;
+            }
+        }
+
+        let Parsed { mut record, keyspace, key_origin } =
+            parse(self.json()).map_err(|reason| self.refusal(&reason))?;
+        let keyspace = self.args.keyspace.or(keyspace).unwrap_or(self.args.default_keyspace);
+        self.settle_key(&mut record, key_origin)?;
+
+        check_fits(keyspace, &record).map_err(|reason| self.refusal(reason))?;
+        if record.values.len() + usize::from(record.concurrent_delete) > 1 {
+            let settings = self.settings(client)?;
+            check_siblings(&record, settings).map_err(|reason| self.refusal(&reason))?;
+        }
+        Ok(Some(Incoming { keyspace, record, line: Some(self.number) }))
+    }
+
+    /// Reads the next line, and returns whether there was one.
+    fn read_line(&mut self) -> Result<bool, Exit> {
+        self.line.clear();
+        self.number += 1;
+
+        if self.read_up_to(GLANCE_BYTES)? || !begins_json(self.json()) {
+            return Ok(!self.line.is_empty());
+        }
+        if self.read_up_to(LINE_BYTES_MAX - GLANCE_BYTES)? {
+            return Ok(true);
+        }
+        Err(self.refusal(&format!("it has more than {}", HumanBytes(LINE_BYTES_MAX))))
+    }
+
+    /// Reads more of the line, and returns whether it has ended.
+    fn read_up_to(&mut self, bytes: u64) -> Result<bool, Exit> {
+        let read = self.reader.by_ref().take(bytes).read_until(b'\n', &mut self.line);
+        let length = read.map_err(|error| unreadable(&self.name, &error))?;
+        Ok((length as u64) < bytes || self.line.ends_with(b"\n"))
+    }
+
+    fn json(&self) -> &[u8] {
+        input::without_mark(&self.line).trim_ascii_end()
+    }
+
+    /// Decodes a key if the user says that it is percent-encoded, and refuses one that probably is.
+    fn settle_key(&mut self, record: &mut Record, origin: KeyOrigin) -> Result<(), Exit> {
+        const CHOICE: &str = "the HTTP API percent-encodes keys, but kv export does not. Choose with --keys percent-encoded or --keys literal";
+
+        match (self.args.keys, origin) {
+            (_, KeyOrigin::Base64) | (Some(KeyForm::Literal), _) | (None, KeyOrigin::Literal) => {}
+            (Some(KeyForm::PercentEncoded), _) => {
+                let key = str::from_utf8(&record.key).ok().and_then(decoded);
+                record.key =
+                    key.ok_or_else(|| self.refusal("its key is not percent-encoded"))?.into();
+            }
+            (None, KeyOrigin::Http) => {
+                let key = printed(&record.key);
+                return Err(self.refusal(&format!("the key {key} may be encoded: {CHOICE}")));
+            }
+            (None, KeyOrigin::EarlierExportOrHttp) => {
+                if !self.has_warned_of_keys {
+                    let key = printed(&record.key);
+                    warn(&format!("the key {key} is taken literally; {CHOICE}"));
+                    self.has_warned_of_keys = true;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The settings of the cluster. Null for a user who may not read them, whose records only the node checks.
+    fn settings(&mut self, client: &CommandClient) -> Result<&Value, Exit> {
+        let settings = match self.settings.take() {
+            Some(settings) => settings,
+            None => match client.call_with_retries(&Request::get("/config")) {
+                Ok(response) => response.parse()?,
+                Err(error) if error.code() == "permission_denied" => Value::Null,
+                Err(error) => return Err(error.into()),
+            },
+        };
+        Ok(self.settings.insert(settings))
+    }
+
+    fn refusal(&self, reason: &str) -> Exit {
+        Exit::misuse(format!("line {} of {} cannot be imported: {reason}", self.number, self.name))
+            .with("line", self.number)
+    }
+}
+
+fn unreadable(name: &str, error: &io::Error) -> Exit {
+    Exit::misuse(format!("{name} cannot be read: {error}"))
+}
+
+/// Whether more text could make this JSON, or it is JSON already.
+fn begins_json(text: &[u8]) -> bool {
+    serde_json::from_slice::<IgnoredAny>(text).err().is_none_or(|error| error.is_eof())
+}
+
+/// Refuses a record of which the keyspace would lose a part.
+fn check_fits(keyspace: KeyspaceName, record: &Record) -> Result<(), &'static str> {
+    match keyspace {
+        Causal | Strong if record.values.len() > 1 || record.concurrent_delete => {
+            Err("it has concurrent writes, which only the eventual keyspace keeps; merge them")
+        }
+        Causal if record.lifetimes.iter().any(Option::is_some) => {
+            Err("it has ttl_ms, but the causal keyspace has no lifetimes")
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Refuses siblings that the cluster would not accept together. The owners of a key may merge more than a client can
+/// write, so even an export can have such a record.
+fn check_siblings(record: &Record, settings: &Value) -> Result<(), String> {
+    let sizes = record.values.iter().map(|value| value.len());
+    if sizes.clone().sum::<usize>() > SIBLINGS_BYTES_MAX {
+        let limit = HumanBytes(SIBLINGS_BYTES_MAX as u64);
+        return Err(format!("its siblings have more than {limit} together; merge them"));
+    }
+
+    let count = record.values.len() as u64 + u64::from(record.concurrent_delete);
+    if Setting::SiblingsMax.check(count).is_err() {
+        return Err(format!("no key can have {count} siblings; merge them"));
+    }
+
+    let largest = sizes.max().unwrap_or_default() as u64;
+    for (name, needed) in [("siblings_max", count), ("value_bytes_max", largest)] {
+        if settings[name].as_u64().is_some_and(|limit| limit < needed) {
+            return Err(format!(
+                "the setting {name} is too low for its siblings; first run kv settings {name} {needed}"
+            ));
+        }
+    }
+    Ok(())
+}
