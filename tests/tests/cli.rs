@@ -7,6 +7,7 @@ mod json;
 pub(crate) mod lost_responses;
 mod many_keys;
 mod options;
+mod previews;
 mod remembering;
 mod replacing;
 pub(crate) mod scripted_node;

@@ -13,6 +13,7 @@ mod lease_history;
 pub(crate) mod loader;
 mod many_keys;
 mod members;
+mod newcomer;
 mod one_cluster;
 pub(crate) mod operator_args;
 mod past;

@@ -36,16 +36,7 @@ impl Cluster<'_> {
         // anybody could use the errors of the dial to find out what runs at an address.
         self.service.users().confirm_administrator().await?;
 
-        let already_member = || Error::AlreadyMember { address: address.to_owned() };
-        let is_same = |other: &String| normalized(other) == normalized(address);
-        if self.service.own_addresses().iter().any(is_same) {
-            return Err(Error::OwnAddress);
-        }
-        if let Some(layout) = &self.service.status().layout
-            && layout.members.values().any(|member| is_same(&member.address))
-        {
-            return Err(already_member());
-        }
+        self.check_new_address(address)?;
 
         let peer = match self.service.shared.transport.dial(address).await {
             Ok(peer) => peer,
@@ -54,7 +45,7 @@ impl Cluster<'_> {
         };
         // A member may also answer at an address that the layout does not list.
         if self.is_member(peer.node) {
-            return Err(already_member());
+            return Err(Error::AlreadyMember { address: address.to_owned() });
         }
 
         let result = self.request(AdminRequest::AddPeer { peer: peer.node }).await;
@@ -65,6 +56,20 @@ impl Cluster<'_> {
             self.service.handle.control(Control::Unlink(peer.node));
         }
         result.map(|_| peer.name)
+    }
+
+    /// Refuses the address of this node, or of another member.
+    fn check_new_address(self, address: &str) -> Result<(), Error> {
+        let is_same = |other: &String| normalized(other) == normalized(address);
+        if self.service.own_addresses().iter().any(is_same) {
+            return Err(Error::OwnAddress);
+        }
+        if let Some(layout) = &self.service.status().layout
+            && layout.members.values().any(|member| is_same(&member.address))
+        {
+            return Err(Error::AlreadyMember { address: address.to_owned() });
+        }
+        Ok(())
     }
 
     /// Removes a member once it has handed over its data. With `force`, removes it at once, and loses what only it

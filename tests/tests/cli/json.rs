@@ -80,7 +80,7 @@ fn commands_describe_a_node_and_its_data_folder() {
     let run = |line: &str| kv(&address, line);
     assert_eq!(run("status").done()["node"]["name"], "n1");
     assert_eq!(run("members").done()["members"][0]["name"], "n1");
-    assert_eq!(run("members add localhost:1 --dry-run").done()["partitions"], 64);
+    assert_eq!(run("members add localhost:1 --dry-run --weight 1").done()["partitions"], 64);
     assert!(run("settings").done()["settings"][0]["name"].is_string());
     assert_eq!(run("auth user ada").done(), json!({ "user": "ada", "created": true }));
     assert!(run("secret").done()["secret"].is_string());

@@ -8,6 +8,7 @@ use crate::model::error::Conflict;
 use crate::model::id::{NodeId, ShardId};
 use crate::model::message::cluster::ClusterCommand;
 use crate::model::ring::layout::{Layout, Shard};
+use crate::node::NodeView;
 
 /// The change that removes a member. An unknown node gets a placeholder, and proposing the change then fails.
 ///
@@ -34,6 +35,14 @@ pub(super) fn obstacle(
     }
     let shard = first_shard_without_majority(layout, reachable, node)?;
     Some(Conflict::NeededForMajority { member: member.name.as_str().into(), shard })
+}
+
+impl NodeView {
+    /// Why this node would refuse to remove a member without force, if there is a reason.
+    #[must_use]
+    pub fn obstacle_to_removal(&self, node: NodeId) -> Option<Conflict> {
+        obstacle(self.layout.as_ref()?, &self.reachable(), node)
+    }
 }
 
 /// The first shard that has no majority of reachable replicas, either now or after the removal. A shard needs the

@@ -23,7 +23,7 @@ use crate::service::status::zone_warning;
         (status = 200, body = Plan, description = "The plan; nothing was changed"),
         (status = 400, description = "The options do not describe one change"),
         (status = 404, description = "Unknown member"),
-        (status = 409, description = "The node is already a member, or no other member would remain"),
+        (status = 409, description = "The node is already a member, or the member cannot be removed now"),
     ),
 )]
 pub(super) async fn plan(app: App, call: Result<HttpCall, Failure>) -> Answer<Plan> {

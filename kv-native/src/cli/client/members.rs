@@ -18,7 +18,7 @@ use super::args::TargetArgs;
 use super::command_client::CommandClient;
 use super::operator_args::MembersCommand;
 use super::status::members_text;
-use super::{force_remove, health};
+use super::{force_remove, health, newcomer};
 use crate::api::v1::bodies::cluster::{MemberAdded, NewMember, Plan, Resharding};
 use crate::cli::table::Table;
 use crate::cli::{Exit, Kind, ask_to_continue, report, report_done, tell};
@@ -34,7 +34,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) fn members(target: &TargetArgs, command: Option<&MembersCommand>) -> Result<(), Exit> {
     let plan =
         |change, member: &String| Request::get("/v1/plan").option(change, Some(encoded(member)));
-    target.run(|client| match command {
+    // Adding a member is what makes two clusters one, so its addresses may still be of both.
+    let builder = match command {
+        Some(MembersCommand::Add { .. }) => target.access()?.builder(target.addr.clone())?,
+        _ => target.builder()?,
+    };
+    TargetArgs::run_with(builder, |client| match command {
         None => {
             let list = list(client)?;
             let text = members_text(&list) + &paragraph(list.moving.as_deref());
@@ -50,7 +55,10 @@ pub(crate) fn members(target: &TargetArgs, command: Option<&MembersCommand>) -> 
         }
         Some(MembersCommand::Add { address, dry_run: true, weight, zone }) => {
             let request = plan("add", address).option("weight", *weight);
-            preview(client, &request.option("zone", zone.as_ref().map(encoded)))
+            let plan = client.fetch(&request.option("zone", zone.as_ref().map(encoded)))?;
+            let may_start_later = weight.is_some() || zone.is_some();
+            newcomer::check(target, client, address, may_start_later)?;
+            preview(&plan)
         }
         Some(MembersCommand::Add { address, .. }) => {
             let member = NewMember { address: address.clone() };
@@ -62,7 +70,7 @@ pub(crate) fn members(target: &TargetArgs, command: Option<&MembersCommand>) -> 
             force_remove::remove_lost(client, names, *yes)
         }
         Some(MembersCommand::Remove { names, force, dry_run, yes, .. }) => match &names[..] {
-            [name] if *dry_run => preview(client, &plan("remove", name)),
+            [name] if *dry_run => preview(&client.fetch(&plan("remove", name))?),
             [name] if *force => remove_dead(client, name, *yes),
             [name] => remove(client, name),
             _ => Err(Exit::misuse("remove one member at a time; nothing was changed")),
@@ -118,9 +126,8 @@ pub(super) fn list(client: &CommandClient) -> Result<MemberList, Exit> {
 }
 
 /// Shows what a change would copy.
-fn preview(client: &CommandClient, request: &Request) -> Result<(), Exit> {
-    let plan: Plan = client.fetch(request)?;
-    report(&plan, &format!("{}{}", plan_table(&plan), paragraph(plan.warning.as_deref())))?;
+fn preview(plan: &Plan) -> Result<(), Exit> {
+    report(plan, &format!("{}{}", plan_table(plan), paragraph(plan.warning.as_deref())))?;
     tell("this is only a preview; nothing was changed");
     Ok(())
 }

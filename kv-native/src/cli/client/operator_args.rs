@@ -31,7 +31,8 @@ pub(crate) enum MembersCommand {
         /// Address of the other node
         #[arg(value_name = "HOST:PORT")]
         address: String,
-        /// Show what would be copied, without changing anything
+        /// Check the node, and show what would be copied, without changing anything. With --weight or --zone, the node
+        /// need not run yet
         #[arg(long)]
         dry_run: bool,
         /// Weight with which the node will be started, for --dry-run [default: 1]

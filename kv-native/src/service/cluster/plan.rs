@@ -1,7 +1,7 @@
 //! What adding or removing a member would copy.
 
 use kv_core::cluster::preview::{Share, preview};
-use kv_core::model::error::Unavailable;
+use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::id::Incarnation;
 use kv_core::model::message::cluster::ClusterCommand;
 use kv_core::model::release::Release;
@@ -44,7 +44,17 @@ impl Cluster<'_> {
     pub(crate) async fn plan(self, change: MemberChange) -> Result<Plan, Error> {
         let view = self.service.view().await?;
         let before = view.layout.as_ref().ok_or(Unavailable::NotMember)?;
-        let (layout, shares) = preview(before, &command_of(before, change)?)?;
+        if let MemberChange::Add { address, .. } = &change {
+            self.check_new_address(address)?;
+        }
+
+        let command = command_of(before, change)?;
+        if let ClusterCommand::RemoveMember { node, .. } = command
+            && let Some(conflict) = view.obstacle_to_removal(node)
+        {
+            return Err(RequestError::from(conflict).into());
+        }
+        let (layout, shares) = preview(before, &command)?;
 
         // A hash distributes the keys, so any partition has about as many keys as this node's average partition.
         let own_counts = &view.repairs;
@@ -65,9 +75,6 @@ impl Cluster<'_> {
 fn command_of(layout: &Layout, change: MemberChange) -> Result<ClusterCommand, Error> {
     match change {
         MemberChange::Add { address, placement } => {
-            if layout.members.values().any(|member| member.address == address) {
-                return Err(Error::AlreadyMember { address });
-            }
             // The node has not been asked, so its incarnation and release are placeholders, like its name.
             Ok(ClusterCommand::AddMember {
                 name: NEW_NODE.to_owned(),
