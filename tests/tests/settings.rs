@@ -162,7 +162,7 @@ fn lowering_a_limit_strands_nothing() {
     let [own, foreign] =
         ["own", "foreign"].map(|name| node.folder().join(name).display().to_string());
     other.kv(&["backup", &foreign]).ok();
-    node.kv(&["restore", &foreign]).ok();
+    node.kv(&["restore", "--yes", &foreign]).ok();
 
     let put = |context: &str, value: &str| {
         node.call("PUT", cart, &[("KV-Context", context)], value.as_bytes())

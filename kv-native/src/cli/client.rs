@@ -20,7 +20,7 @@ mod past;
 pub(crate) mod present_keys;
 pub(crate) mod record;
 mod scan;
-mod settings;
+pub(crate) mod settings;
 mod status;
 mod trust;
 mod txn;

@@ -124,7 +124,7 @@ pub(crate) fn run(args: &SimArgs) -> Result<(), Exit> {
     };
     check_arguments(args)?;
     let check =
-        |path| OutputFile::check(path, &REPORT).map_err(|exit| exit.advise("No run was started"));
+        |path| OutputFile::check(path, &REPORT).map_err(|exit| exit.also("no run was started"));
     let report_file = args.report.as_deref().map(check).transpose()?;
     if args.trace {
         return run_one(args, &plan);

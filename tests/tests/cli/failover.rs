@@ -122,6 +122,7 @@ fn a_scan_and_an_import_give_up_if_all_responses_are_lost() {
     std::fs::write(&file, r#"{"key": "k", "value": "v"}"#).unwrap();
     std::thread::scope(|scope| {
         scope.spawn(|| kv(&relay.address, "scan").failed(8, "no_response", "unchanged"));
+        let relay = Relay::start(&node.address, "/import");
         let import = kv(&relay.address, &format!("import --yes {}", file.display()));
         assert_eq!(
             import.failed(9, "no_response", "unknown")["unknown_keys"],

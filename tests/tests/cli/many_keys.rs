@@ -146,10 +146,10 @@ fn an_import_names_its_bad_line_and_what_it_has_written() {
         piped.says(10, "line 5 of").says(10, "3 keys were imported");
         assert_eq!(run(&node, keyspace, "get a").ok(), "last");
         assert_eq!(run(&node, keyspace, "scan --count").ok(), "2\n");
-        let too_long = lines_of(["e", &"k".repeat(100_000)]);
-        import(&node, keyspace, &too_long)
-            .says(10, "writing line 2")
-            .says(10, "1 key was imported");
+        for bad_key in ["", &"k".repeat(100_000)] {
+            import(&node, keyspace, &lines_of(["e", bad_key])).says(2, "line 2 of");
+            run(&node, keyspace, "get e").exits(4);
+        }
     }
     import(&node, "causal", r#"{"key": "a", "value": "b", "ttl_ms": 5}"#).says(2, "no lifetimes");
 }

@@ -179,6 +179,14 @@ fn a_restore_into_a_cluster_with_keys_says_what_it_would_do_and_asks() {
     run(&node, &format!("restore {backup} --yes")).ok();
     assert_eq!(KEYSPACES.map(|keyspace| contents(&node, keyspace)), saved);
 
+    let token = node.folder().join("token").display().to_string();
+    run(&node, "auth role reader --read eventual/").ok();
+    node.command(&["auth", "user", "ann", "--role", "reader", "--password"])
+        .run_with("correct horse battery")
+        .ok();
+    node.command(&["auth", "login", "ann", &token]).run_with("correct horse battery").ok();
+    run(&node, &format!("restore {backup} --yes --token-file {token}")).exits(7);
+
     run(&empty, &format!("restore {backup}")).ok();
     let revision = run(&empty, "history").ok();
     run(&empty, &format!("restore {backup}")).says(2, "would lose its history");

@@ -108,10 +108,13 @@ fn create_with(
     let stale = origin.stale;
     let new_folders: Vec<&Path> = folder.ancestors().take_while(|path| !path.exists()).collect();
     prepare_empty_folder(folder)?;
-    // If this fails, any files in the folder are those of another backup, and must stay.
-    let file = PageWriter::create(folder).map_err(|error| cannot_write(folder, &error))?;
-    let manifest = save(folder, file, origin, fetch)
-        .map_err(|exit| give_up(folder, &new_folders, stale, exit))?;
+    let abandon = |exit| give_up(folder, &new_folders, stale, exit);
+    let file = PageWriter::create(folder).map_err(|error| match error.kind() {
+        // The files in the folder are those of another backup, and must stay.
+        io::ErrorKind::AlreadyExists => cannot_write(folder, &error),
+        _ => abandon(cannot_write(folder, &error)),
+    })?;
+    let manifest = save(folder, file, origin, fetch).map_err(abandon)?;
 
     let counts = manifest.counts;
     if folder == STDIO {

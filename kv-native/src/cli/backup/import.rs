@@ -21,7 +21,7 @@ use kv_core::backup::Item;
 use kv_core::model::id::{LeaseId, Revision, ShardId};
 use kv_core::model::request::SIBLINGS_BYTES_MAX;
 use kv_core::model::time::{LogTime, Micros};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::forecast::Forecast;
 use super::manifest::Counts;
@@ -33,6 +33,7 @@ use crate::cli::client::args::TargetArgs;
 use crate::cli::client::command_client::CommandClient;
 use crate::cli::client::loader::{Loader, load};
 use crate::cli::client::present_keys::{Incoming, PresentKeys};
+use crate::cli::client::settings::current_values;
 use crate::cli::{Exit, Kind, ask_to_continue, report_done, tell};
 use crate::service::status::Status;
 
@@ -200,7 +201,7 @@ fn check_limits(client: &CommandClient, summary: &Summary) -> Result<(), Exit> {
     let Summary {
         largest_value_bytes: bytes, key_of_largest_value: key, longest_key_bytes, ..
     } = summary;
-    let settings: Value = client.call_with_retries(&Request::get("/config"))?.parse()?;
+    let settings = current_values(client)?;
 
     if let Some(max) = settings["key_bytes_max"].as_u64().filter(|max| max < longest_key_bytes) {
         return Err(Exit::misuse(format!(

@@ -57,7 +57,8 @@ pub(super) fn find(access: &Access, addresses: &[Address]) -> Result<Option<Know
 
     let file = StateFile::of("addresses", &Vec::from_iter(names).join(","));
     let earlier: Knowledge = serde_json::from_str(&file.read()).unwrap_or_default();
-    let Knowledge { sightings: present, held_to } = ask_all(access, addresses, &earlier.sightings)?;
+    let Knowledge { sightings: present, held_to } =
+        ask_serving(access, addresses, &earlier.sightings)?;
     let Some(id) = present.values().next() else {
         // The command may still reach a node later, which must then be of the earlier cluster.
         return Ok(earlier.held_to.map(|id| KnownCluster { id, nodes: Vec::new() }));
@@ -94,6 +95,32 @@ pub(super) fn identity_request(wait: Duration) -> Request {
 pub(super) fn cluster_in(response: &Response) -> Option<String> {
     let (cluster, _epoch) = response.header(LAYOUT)?.split_once(':')?;
     Some(cluster.to_owned())
+}
+
+/// Like [`ask_all`]. If the answers differ, only the nodes that are ready count: a node that has lost its data folder
+/// has a cluster of its own for a moment, but serves nothing until it has rejoined.
+fn ask_serving(
+    access: &Access,
+    addresses: &[Address],
+    earlier: &Sightings,
+) -> Result<Knowledge, Exit> {
+    let present = ask_all(access, addresses, earlier)?;
+    if BTreeSet::from_iter(present.sightings.values()).len() < 2 {
+        return Ok(present);
+    }
+
+    let mut ready = Vec::new();
+    for address in addresses {
+        let client = access.builder(vec![address.clone()])?.build()?;
+        let has_answered = present.sightings.contains_key(&address.to_string());
+        if has_answered && client.call(&Request::get("/ready").wait(ANSWER_WAIT)).is_ok() {
+            ready.push(address.clone());
+        }
+    }
+    if ready.is_empty() || ready.len() == present.sightings.len() {
+        return Ok(present);
+    }
+    ask_all(access, &ready, earlier)
 }
 
 /// Asks all addresses at once, and returns the answers that arrive in time.

@@ -9,6 +9,7 @@ use kv_core::model::settings::Setting;
 use serde_json::{Map, Value, json};
 
 use super::args::TargetArgs;
+use super::command_client::CommandClient;
 use super::members::await_completion;
 use crate::api::v1::bodies::settings::{SettingRow, SettingValue, SettingsTable};
 use crate::cli::output::warn;
@@ -67,6 +68,12 @@ fn warn_of_stale_reads(rows: &[SettingRow], words: &[String]) {
             "read_quorum {read} and write_quorum {write} do not exceed the {replicas} replicas, so a read of eventual may miss the latest write. If you do not want that, raise one of them"
         ));
     }
+}
+
+/// The values of all settings, as an object with their names.
+pub(crate) fn current_values(client: &CommandClient) -> kv_client::Result<Value> {
+    let table: SettingsTable = client.call_with_retries(&Request::get(SETTINGS_PATH))?.parse()?;
+    Ok(Value::Object(table.settings.into_iter().map(|row| (row.name, json!(row.value))).collect()))
 }
 
 /// Turns pairs of a name and a value into a JSON object. Checking the names and ranges is left to the node.

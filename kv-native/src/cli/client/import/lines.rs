@@ -9,8 +9,7 @@ use std::path::Path;
 
 use indicatif::HumanBytes;
 use kv_client::Record;
-use kv_client::http::Request;
-use kv_core::model::request::SIBLINGS_BYTES_MAX;
+use kv_core::model::request::{KEY_BYTES, SIBLINGS_BYTES_MAX};
 use kv_core::model::settings::Setting;
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -21,6 +20,7 @@ use crate::cli::client::args::{ImportArgs, KeyForm};
 use crate::cli::client::command_client::CommandClient;
 use crate::cli::client::present_keys::Incoming;
 use crate::cli::client::record::{KeyOrigin, Parsed, parse, printed};
+use crate::cli::client::settings::current_values;
 use crate::cli::{Exit, input, tell, warn};
 
 /// The longest line, with room for the largest value if JSON escapes each of its bytes.
@@ -40,7 +40,7 @@ pub(super) struct Lines<'a> {
     /// The latest line, and its number.
     line: Vec<u8>,
     number: u64,
-    /// The settings of the cluster, once a record with siblings has needed them.
+    /// The settings of the cluster, once the first record has needed them.
     settings: Option<Value>,
     has_warned_of_keys: bool,
 }
@@ -84,7 +84,7 @@ impl<'a> Lines<'a> {
         Ok(())
     }
 
-    /// The next record, or `None` at the end. The client is asked for the limits on siblings.
+    /// The next record, or `None` at the end. The client is asked for the limits of the cluster.
     pub(super) fn next(&mut self, client: &CommandClient) -> Result<Option<Incoming>, Exit> {
         loop {
             if !self.read_line()? {
@@ -101,10 +101,8 @@ impl<'a> Lines<'a> {
         self.settle_key(&mut record, key_origin)?;
 
         check_fits(keyspace, &record).map_err(|reason| self.refusal(reason))?;
-        if record.values.len() + usize::from(record.concurrent_delete) > 1 {
-            let settings = self.settings(client)?;
-            check_siblings(&record, settings).map_err(|reason| self.refusal(&reason))?;
-        }
+        let settings = self.settings(client)?;
+        check_limits(keyspace, &record, settings).map_err(|reason| self.refusal(&reason))?;
         Ok(Some(Incoming { keyspace, record, line: Some(self.number) }))
     }
 
@@ -163,8 +161,8 @@ impl<'a> Lines<'a> {
     fn settings(&mut self, client: &CommandClient) -> Result<&Value, Exit> {
         let settings = match self.settings.take() {
             Some(settings) => settings,
-            None => match client.call_with_retries(&Request::get("/config")) {
-                Ok(response) => response.parse()?,
+            None => match current_values(client) {
+                Ok(settings) => settings,
                 Err(error) if error.code() == "permission_denied" => Value::Null,
                 Err(error) => return Err(error.into()),
             },
@@ -200,27 +198,41 @@ fn check_fits(keyspace: KeyspaceName, record: &Record) -> Result<(), &'static st
     }
 }
 
-/// Refuses siblings that the cluster would not accept together. The owners of a key may merge more than a client can
-/// write, so even an export can have such a record.
-fn check_siblings(record: &Record, settings: &Value) -> Result<(), String> {
+/// Refuses a record that the cluster would not accept whole. The owners of a key may merge more siblings than a client
+/// can write, so even an export can have such a record.
+fn check_limits(keyspace: KeyspaceName, record: &Record, settings: &Value) -> Result<(), String> {
+    let require = |name: &str, needed: usize| match settings[name].as_u64() {
+        Some(limit) if limit < needed as u64 => {
+            Err(format!("it needs the setting {name} to be at least {needed}, but that is {limit}"))
+        }
+        _ => Ok(()),
+    };
+
+    let key_bytes = record.key.len();
+    if key_bytes == 0 {
+        return Err("its key is empty".into());
+    }
+    if keyspace != Strong && !KEY_BYTES.contains(&key_bytes) {
+        return Err(format!("its key has more than {} bytes", KEY_BYTES.end()));
+    }
+    // A key may be deleted even if the limit has been lowered since it was written.
+    if keyspace == Strong && record.exists() {
+        require("key_bytes_max", key_bytes)?;
+    }
+
     let sizes = record.values.iter().map(|value| value.len());
-    if sizes.clone().sum::<usize>() > SIBLINGS_BYTES_MAX {
+    require("value_bytes_max", sizes.clone().max().unwrap_or_default())?;
+
+    let count = record.values.len() + usize::from(record.concurrent_delete);
+    if count < 2 {
+        return Ok(());
+    }
+    if sizes.sum::<usize>() > SIBLINGS_BYTES_MAX {
         let limit = HumanBytes(SIBLINGS_BYTES_MAX as u64);
         return Err(format!("its siblings have more than {limit} together; merge them"));
     }
-
-    let count = record.values.len() as u64 + u64::from(record.concurrent_delete);
-    if Setting::SiblingsMax.check(count).is_err() {
+    if Setting::SiblingsMax.check(count as u64).is_err() {
         return Err(format!("no key can have {count} siblings; merge them"));
     }
-
-    let largest = sizes.max().unwrap_or_default() as u64;
-    for (name, needed) in [("siblings_max", count), ("value_bytes_max", largest)] {
-        if settings[name].as_u64().is_some_and(|limit| limit < needed) {
-            return Err(format!(
-                "the setting {name} is too low for its siblings; first run kv settings {name} {needed}"
-            ));
-        }
-    }
-    Ok(())
+    require("siblings_max", count)
 }
