@@ -72,7 +72,9 @@ fn if_a_node_cannot_start_the_page_is_served_and_one_command_starts_afresh() {
         ["n2", "notes"].map(|name| play.folder.path().join("kv-data/play").join(name));
     play.make(&json!({ "kill": "n2" }));
     fs::remove_dir_all(&node).unwrap();
-    [&node, &notes].into_iter().for_each(|file| fs::write(file, "not a folder").unwrap());
+    // The node needs a file of this name.
+    fs::create_dir_all(node.join("lock")).unwrap();
+    fs::write(&notes, "not from kv play").unwrap();
 
     let play = restart(play, &[]);
     wait_for_text("n2 did not start", || play.output());
