@@ -9,12 +9,13 @@
 //! The scripts and systemd units in `init/` are symbolic links into `deploy/`, so edit them there.
 
 mod authority;
+mod foreign_files;
 
 use std::collections::BTreeSet;
-use std::fs::{self, DirBuilder, OpenOptions};
-use std::io::{self, ErrorKind, Write};
+use std::fs::{self, DirBuilder};
+use std::io::{self, ErrorKind};
 use std::net::Ipv4Addr;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, symlink};
+use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -22,7 +23,7 @@ use rustls::pki_types::ServerName;
 use serde_json::json;
 
 use self::authority::Authority;
-use super::{Exit, report_done};
+use super::{Exit, Kind, files, report_done};
 use crate::server::config::check_name;
 use crate::server::secure::{create_secret, read_password};
 use crate::text;
@@ -73,11 +74,13 @@ struct Cluster<'a> {
 pub(super) fn run(args: &InitArgs) -> Result<(), Exit> {
     let InitArgs { dir, hosts, .. } = args;
     let failed = |error: io::Error| {
-        Exit::failed(format!(
+        let message = format!(
             "{} is incomplete: {error}. Solve that, and run the command again",
             dir.display()
-        ))
+        );
+        Exit::new(Kind::Partial, message).with_exit_code_1()
     };
+    foreign_files::check(args)?;
     let is_new = !dir.join(CLIENT_ENV_FILE).exists();
     check_hosts(args, is_new)?;
 
@@ -313,10 +316,7 @@ fn create_folder(path: &Path) -> io::Result<()> {
 
 /// Replaces a file by one that only its owner can read.
 fn write_private(path: &Path, text: &str) -> io::Result<()> {
-    remove_if_present(path)?;
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()
+    files::replace(path, text.as_bytes(), files::PRIVATE)
 }
 
 /// Removes a file, if it exists.

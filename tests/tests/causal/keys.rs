@@ -229,7 +229,7 @@ fn keys_move_to_another_cluster_in_a_backup_but_contexts_do_not() {
     in_causal(old, &["delete", "--context", &seen, "gone"]);
     in_causal(old, &["backup", &backup]);
     for node in [old, new] {
-        in_causal(node, &["restore", &backup]);
+        in_causal(node, &["restore", "--yes", &backup]);
         assert_eq!(in_causal(node, &["scan"]), "cart\teggs\n");
     }
     assert_eq!(in_causal(old, &["get", "--context", &seen, "cart"]), "eggs");

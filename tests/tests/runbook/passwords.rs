@@ -23,8 +23,9 @@ fn the_owner_of_the_secret_or_the_folders_resets_a_password() {
             node,
         )
     };
-    let users = "touch token; kv auth user ann --role root --password; kv auth user bob --password";
-    let set_up = format!("{users}; kv auth login ann token; kv auth enable");
+    let users =
+        "unset KV_TOKEN_FILE; kv auth user ann --role root --password; kv auth user bob --password";
+    let set_up = format!("{users}; kv auth login ann token; kv auth enable --token-file token");
     run(&set_up, "forgotten", &cluster.nodes[0]).ok();
     let bearer = || format!("Bearer {}", fs::read_to_string(file("token")).unwrap().trim());
     let status = |node: &NodeProcess, bearer: &str| {
