@@ -49,7 +49,7 @@ pub(crate) fn txn(target: &TargetArgs, file: &Path) -> Result<(), Exit> {
 
 /// The transaction with its keys as the API takes them.
 ///
-/// This goes from string to string, and copies all else for the node to judge. A tree of the whole JSON could take many
+/// This goes from string to string, and copies all else for the node to check. A tree of the whole JSON could take many
 /// times its size, and would hide a field that is given twice.
 fn with_encoded_keys(json: &str) -> io::Result<String> {
     let mut result = String::with_capacity(json.len());
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn all_else_is_left_for_the_node_to_judge() {
+    fn all_else_is_left_for_the_node_to_check() {
         for json in [r#"{"if": [], "if": [], "key": 5, "value": "key"}"#, r#"["key", "%"]"#, "{"] {
             assert_eq!(with_encoded_keys(json).unwrap(), json);
         }

@@ -27,7 +27,7 @@ use crate::cli::{Exit, input, tell, warn};
 const LINE_BYTES_MAX: u64 = 400 << 20;
 
 /// A longer line is read further only if this much of it is the beginning of JSON.
-const GLANCE_BYTES: u64 = 1 << 20;
+const TRIAL_BYTES: u64 = 1 << 20;
 
 /// The input, and the position in it.
 pub(super) struct Lines<'a> {
@@ -111,10 +111,10 @@ impl<'a> Lines<'a> {
         self.line.clear();
         self.number += 1;
 
-        if self.read_up_to(GLANCE_BYTES)? || !begins_json(self.json()) {
+        if self.read_up_to(TRIAL_BYTES)? || !begins_json(self.json()) {
             return Ok(!self.line.is_empty());
         }
-        if self.read_up_to(LINE_BYTES_MAX - GLANCE_BYTES)? {
+        if self.read_up_to(LINE_BYTES_MAX - TRIAL_BYTES)? {
             return Ok(true);
         }
         Err(self.refusal(&format!("it has more than {}", HumanBytes(LINE_BYTES_MAX))))
