@@ -41,6 +41,7 @@ mod parity;
 mod play;
 mod promises;
 mod proxy;
+mod random_commands;
 mod replace;
 mod rolling;
 mod runbook;

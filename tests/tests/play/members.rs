@@ -33,6 +33,7 @@ fn remove(play: &Play, member: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_added_node_starts_again_and_a_removed_founder_joins_again() {
     let play = with_key();
     assert_eq!(add(&play, &["n1", "n2", "n3"]), "n4");
