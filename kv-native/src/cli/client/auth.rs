@@ -129,7 +129,7 @@ fn run(client: &CommandClient, addresses: &[Address], command: &AuthCommand) -> 
         ),
         AuthCommand::Disable => set_enabled(
             false,
-            "the cluster no longer requires a token; everyone whom a node lets in has full access. Only nodes with --tls-client-ca still ask other machines for a certificate or a token",
+            "the cluster no longer requires a token; everyone whom a node lets in without one has full access. Nodes with --tls-cert still ask other machines for a certificate or a token",
         ),
     }
 }
@@ -215,7 +215,7 @@ fn auth_text(auth: &UsersAndRoles) -> String {
     let state = if auth.enabled {
         "a token is required"
     } else {
-        "no token is required, except as --tls-client-ca demands: everyone who gets in has full access until you run kv auth enable"
+        "no token is required, except from other machines by nodes with --tls-cert: everyone who gets in without one has full access until you run kv auth enable"
     };
 
     let mut users = Table::new(&["USER", "ROLES", "PASSWORD"]);

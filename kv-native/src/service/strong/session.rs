@@ -1,7 +1,7 @@
 //! Sessions: a write that is repeated in its session is carried out only once.
 //!
 //! Each shard has its own id for a session, which is a number. A session *token* lists these ids, as in `12.7` for
-//! two shards, and is opaque to the client. The ids can be guessed. So if the cluster has users, the token is
+//! two shards, and is opaque to the client. The ids can be guessed. So if the client is a user, the token is
 //! *sealed*: a dash and a signature follow, which are valid only for the user who opened the session. Otherwise, a
 //! *mark* follows, which names the cluster so that another cluster refuses the token.
 
