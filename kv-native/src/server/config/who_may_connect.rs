@@ -144,7 +144,8 @@ impl AccessArgs {
         let mut warning = None;
 
         if self.insecure {
-            let given_or_any = |given: &Option<Sources>| given.clone().unwrap_or(Reach::Any.into());
+            let given_or_any =
+                |given: &Option<Sources>| given.clone().unwrap_or_else(|| Reach::Any.into());
             admission.plain_from = given_or_any(&self.clients.plain_http_from);
             admission.anonymous_from = Some(given_or_any(&self.clients.anonymous_from));
             admission.links_from = Reach::Any.into();
