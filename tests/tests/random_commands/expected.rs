@@ -201,9 +201,12 @@ impl Model {
                 seen.clone_from(values);
             }
             // In `eventual`, a context belongs to one key: a read replaces it, and a write is refused.
-            Content::Context { place: known, .. } if known.space == place.space => {
-                let is_write = !expected.writes.is_empty();
-                expected.refuse_if(place.space == Space::Eventual && is_write, &[USAGE]);
+            Content::Context { place: known, seen: values } if known.space == place.space => {
+                if place.space == Space::Eventual && !expected.writes.is_empty() {
+                    // The context of a key that was never written is empty, and fits any key.
+                    let is_refused = if values.is_empty() { Truth::Maybe } else { Truth::Yes };
+                    expected.refuse_if(is_refused, &[USAGE]);
+                }
             }
             _ => expected.refuse(&[USAGE]),
         }
