@@ -21,10 +21,10 @@ use crate::eventual::Counters;
 use crate::format::causal::State;
 use crate::format::check::{StopReason, StoppedReplica};
 use crate::format::keys::{
-    CAUSAL, CLOCKS, IDENTITY, LAYOUT, PAST, PROMISE, PROMISES, PROMISES_END, RESERVATIONS, RESTORE,
-    SETTINGS,
+    CAUSAL, CLOCK_JUMPS, CLOCKS, IDENTITY, LAYOUT, PAST, PROMISE, PROMISES, PROMISES_END,
+    RESERVATIONS, RESTORE, SETTINGS,
 };
-use crate::format::node::Identity;
+use crate::format::node::{Identity, StoredJumps};
 use crate::model::causality::Seen;
 use crate::model::id::{BootCount, FileId, Incarnation, NodeId, Replica, ShardId};
 use crate::model::ring::layout::{Layout, Member};
@@ -184,6 +184,11 @@ pub(super) fn end_incarnation(
     batch.remove_range(RESERVATIONS, end_of(*RESERVATIONS));
     if seen_writes == SeenWrites::Forget {
         batch.remove_range(CLOCKS, end_of(*CLOCKS));
+    }
+
+    let jumps = read::<StoredJumps>(store, disk, CLOCK_JUMPS, "the jumps of the clock");
+    if none_if_damaged(jumps)?.is_none() {
+        batch.remove(CLOCK_JUMPS); // The record may be damaged, and would then stop the next start.
     }
 
     if let Some(mut state) =
