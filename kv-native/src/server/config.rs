@@ -510,10 +510,15 @@ pub(crate) fn normalized(address: &str) -> String {
     format!("{host}:{port}")
 }
 
+/// The name of this machine.
+fn host_name() -> String {
+    rustix::system::uname().nodename().to_string_lossy().into_owned()
+}
+
 /// The default name of a node: host name and port.
 #[must_use]
 pub fn default_name(port: u16) -> String {
-    let host = gethostname::gethostname().to_string_lossy().into_owned();
+    let host = host_name();
     let mut name: String =
         host.chars().filter(|char| char.is_ascii_alphanumeric() || "-.".contains(*char)).collect();
     name.truncate(HOST_IN_NAME_BYTES_MAX);

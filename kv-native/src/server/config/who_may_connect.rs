@@ -94,8 +94,7 @@ impl ClientArgs {
     /// The host names by which clients without TLS may reach this program: those of `--allow-host`, and the name of
     /// this machine.
     pub(crate) fn hosts(&self) -> Vec<String> {
-        let machine = gethostname::gethostname().to_string_lossy().into_owned();
-        self.allow_host.iter().cloned().chain([machine]).collect()
+        self.allow_host.iter().cloned().chain([super::host_name()]).collect()
     }
 
     /// A warning if `--plain-http-from` allows other machines, but the node listens only where they cannot reach it.
