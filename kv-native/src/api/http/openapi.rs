@@ -52,7 +52,7 @@ const fn header(name: &'static str, value_type: Type, meaning: &'static str) -> 
 }
 
 /// The headers that responses refer to by name.
-pub(super) const HEADERS: [ResponseHeader; 13] = [
+pub(super) const HEADERS: [ResponseHeader; 14] = [
     header("ETag", Type::String, "The revision of the value, in quotes."),
     header("KV-Api", Type::Integer, "Always 1. It shows that the response is from a node."),
     header(
@@ -66,6 +66,7 @@ pub(super) const HEADERS: [ResponseHeader; 13] = [
         "`true` if a client has deleted the key without having seen its values; otherwise absent.",
     ),
     header("KV-Context", Type::String, "What the client has now seen. Send it back unchanged."),
+    header("KV-Copies", Type::Integer, "On how many disks the write is known to be: 1 or 2."),
     header("KV-Created", Type::Integer, "The revision that created the key."),
     header("KV-Error", Type::String, "Why the first of the failed keys failed."),
     header(
