@@ -36,7 +36,13 @@ fn concurrent_writes_become_siblings() {
     assert!(siblings[0]["dot"].is_string() && siblings[0]["stamp_ms"].is_u64());
     let newest = third.get("/items/cart").expect(200);
     assert_eq!(newest.header("kv-siblings"), "2");
-    assert_eq!(newest.json(), json!({ "value": "AGJyZWFk/w==", "encoding": "base64" }));
+    let all = json!({
+        "value": "AGJyZWFk/w==",
+        "encoding": "base64",
+        "siblings": ["AGJyZWFk/w==", "milk"],
+        "sibling_encodings": ["base64", null],
+    });
+    assert_eq!(newest.json(), all);
 
     put(third, path, read.header("kv-context"), b"both").expect(200);
     let settled = first.get(path).expect(200);

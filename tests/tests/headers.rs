@@ -88,7 +88,7 @@ fn reads_ignore_the_usual_headers_of_clients() {
         ("range", "bytes=0-1"),
         ("te", "trailers"),
         ("via", "1.1 proxy"),
-        ("x-forwarded-for", "10.0.0.1"),
+        ("x-forwarded-for", "127.0.0.1"),
     ];
     for path in READS {
         let plain = node.get(path).expect(200);

@@ -63,6 +63,8 @@ impl<M: Machine> History<M> {
             0 => self.machine.disk(),
             _ => self.machine.job_disk(),
         };
+        // The store leaves no holes in its reserve, and a real disk takes a reserve with holes for an empty one.
+        let at = if file == FileId::RESERVE { at.min(disk.len(file).unwrap_or(0)) } else { at };
         match choice {
             0..=3 => described("create", disk.create(file, room)),
             4..=6 => described("append", disk.append(file, &record)),
