@@ -1,7 +1,7 @@
 //! `kv node`: runs a node with its data folder, links and HTTP server, from start to stop.
 //!
 //! `serve` has the whole sequence. It binds the ports, opens the node (after restoring a backup, with `--restore`),
-//! dials the other nodes, serves clients, and starts the driver that owns the node. At a signal, the node first *hands
+//! serves clients, starts the driver that owns the node, and dials the other nodes. At a signal, the node first *hands
 //! over*: it lets other members take over its duties. Then the connections close, and the driver stops.
 //!
 //! A node may also end by itself. If its folder turns out to be *outdated*, which means that it lacks something that
@@ -179,7 +179,6 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
 
     keep_trusting_members(&handle, &security).await;
     let transport = Transport::new(handle.clone(), process, Arc::clone(&security), args.relay);
-    start_dialling(&transport, config.seeds);
     setup.log_listening(&config.access);
 
     // Setting `closing` to true later tells the HTTP servers and the open watches to end.
@@ -212,8 +211,10 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     };
     let handler = api::handler(app.clone(), page);
     let servers = Servers::start(listeners, &app.connections, &app.security, &handler, &close);
-    // The node's wait for other members begins with its first turn, so their calls must be taken by then.
+    // The node's wait for other members begins with its first turn, and a member that it dials may dial back to check
+    // its address. So calls must be taken before either.
     let mut ended = driver.start();
+    start_dialling(&app.transport, config.seeds);
 
     // `Some` if the node has ended by itself, and `None` if it was asked to stop.
     let ending = tokio::select! {
