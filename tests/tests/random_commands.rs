@@ -49,6 +49,7 @@ fn long_sequences_agree_with_the_model() {
 }
 
 /// Draws the plan of a seed, and carries it out.
+#[expect(clippy::print_stdout, reason = "shrinking takes minutes, and may be interrupted")]
 fn check(plans: &impl Strategy<Value = Plan>, seed: u64) {
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &seed.to_le_bytes().repeat(4));
     let mut runner = TestRunner::new_with_rng(Config::default(), rng);

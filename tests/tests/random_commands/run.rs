@@ -27,6 +27,7 @@ pub(super) struct Failure {
     pub(super) reason: String,
 }
 
+#[expect(clippy::print_stdout, reason = "this shows the commands of a run")]
 pub(super) fn carry_out(plan: &Plan) -> Result<(), Failure> {
     let mut run = Run::begin(plan.founding);
     for (index, step) in plan.steps.iter().enumerate() {
@@ -299,6 +300,7 @@ impl Run {
 }
 
 impl Drop for Run {
+    #[expect(clippy::print_stdout, reason = "this shows the commands of a run")]
     fn drop(&mut self) {
         // A wait has run out, which leaves no `Failure`.
         if thread::panicking() {
