@@ -104,6 +104,10 @@ impl Clients {
         &self.operations
     }
 
+    pub(crate) fn operations_mut(&mut self) -> &mut Operations {
+        &mut self.operations
+    }
+
     pub(crate) fn exchanges(&self) -> &[Arc<Exchange>] {
         &self.exchanges
     }

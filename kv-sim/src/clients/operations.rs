@@ -12,7 +12,7 @@ use bytes::Bytes;
 use kv_core::model::Keyspace;
 use kv_core::model::auth::KeyRange;
 use kv_core::model::causality::{CausalContext, Version};
-use kv_core::model::id::NodeId;
+use kv_core::model::id::{ClusterId, NodeId};
 use kv_core::model::request::causal::{Access, CausalReply, CausalRequest, KeyReply};
 use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, QuorumOptions};
 use kv_core::model::request::strong::{
@@ -23,6 +23,7 @@ use kv_core::model::time::Mono;
 use kv_core::model::version::Context;
 
 use crate::clients::requests::Outcome;
+use crate::clients::scan_pages::SCANNING_CLIENT;
 use crate::testbed::action::{Choices, ClientOperation, Verb};
 use crate::testbed::recent_log::RecentLog;
 
@@ -88,6 +89,8 @@ pub(crate) struct Operations {
     eventual: BTreeMap<u16, KeyContext>,
     /// What each client remembers of the `causal` keyspace.
     causal: BTreeMap<u16, CausalClient>,
+    /// The cluster that the commands of the playground have used last.
+    cluster_of_commands: Option<ClusterId>,
 }
 
 impl Operations {
@@ -96,6 +99,16 @@ impl Operations {
             records: RecentLog::keeping(RECORDS_KEPT),
             eventual: BTreeMap::new(),
             causal: BTreeMap::new(),
+            cluster_of_commands: None,
+        }
+    }
+
+    /// Notes the cluster that the next command goes to. Like the real commands, they begin with an empty context in
+    /// another cluster, which would wait for ever for the writes of the former one.
+    pub(crate) fn direct_commands_to(&mut self, cluster: ClusterId) {
+        let former = self.cluster_of_commands.replace(cluster);
+        if former.is_some_and(|former| former != cluster) {
+            self.causal.remove(&SCANNING_CLIENT);
         }
     }
 

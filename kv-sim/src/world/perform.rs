@@ -192,6 +192,10 @@ impl World {
         operation: ClientOperation,
         choices: &Choices,
     ) {
+        if client == Some(scan_pages::SCANNING_CLIENT) {
+            self.direct_commands_to(node);
+        }
+
         let waiting_client = None;
         if let Some(submission) =
             self.prepare_operation(client, waiting_client, node, operation, choices)
@@ -200,8 +204,17 @@ impl World {
         }
     }
 
+    /// Lets the commands of the playground follow the cluster of the node that they are about to ask.
+    fn direct_commands_to(&mut self, node: u16) {
+        let layout = self.node(node).and_then(|running| running.layout());
+        if let Some(cluster) = layout.map(|layout| layout.cluster) {
+            self.listeners.clients.operations_mut().direct_commands_to(cluster);
+        }
+    }
+
     /// Asks a node for the next page of a scan.
     fn ask_for_page(&mut self, node: u16, scan: Scan) {
+        self.direct_commands_to(node);
         let context = self.causal_context(scan_pages::SCANNING_CLIENT).cloned().unwrap_or_default();
         let request = scan_pages::request(scan, context);
         let exchange = Exchange::new(scan_pages::KIND, node, request, self.now());
