@@ -289,7 +289,7 @@ fn on_card(tape: &Tape, title: &str, position: usize) -> u64 {
     numbers.nth(position).map_or(0, |number| (10.0 * number) as u64)
 }
 
-const MOVES: [Move; 16] = [
+const MOVES: [Move; 17] = [
     moving("replicas", 2, |tape| stats(&tape.look()).iter().map(|server| server.keys).sum()),
     moving("write_quorum", 1, |tape| tape.overview().recent.write_ms),
     moving("read_quorum", 1, |tape| on_card(tape, "Quorum", 0)),
@@ -299,6 +299,7 @@ const MOVES: [Move; 16] = [
     after_fault("merkle_buckets", 1, |tape| on_card(tape, "Anti-entropy", 2)),
     after_fault("clock_threshold", 5, |tape| on_card(tape, "Vector clocks", 0)),
     moving("shards", 3, |tape| on_card(tape, "Shards", 0)),
+    moving("causal_second_disk", 0, |tape| tape.overview().recent.write_ms),
     moving("reordering", 60, |tape| sum(&tape.overview().samples, |sample| sample.held)),
     after_fault("election_timeout_ms", 5_000, |tape| on_card(tape, "Elections", 0)),
     moving("raft_heartbeat_ms", 20, |tape| on_card(tape, "Heartbeats", 0)),
