@@ -1,7 +1,7 @@
 //! `kv node`: runs a node with its data folder, links and HTTP server, from start to stop.
 //!
 //! `serve` has the whole sequence. It binds the ports, opens the node (after restoring a backup, with `--restore`),
-//! serves clients, starts the driver that owns the node, and dials the other nodes. At a signal, the node first *hands
+//! starts the driver that owns the node, serves clients, and dials the other nodes. At a signal, the node first *hands
 //! over*: it lets other members take over its duties. Then the connections close, and the driver stops.
 //!
 //! A node may also end by itself. If its folder turns out to be *outdated*, which means that it lacks something that
@@ -172,8 +172,8 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
 
     let no_thread = |error| Exit::failed(format!("cannot start a thread: {error}"));
     let recorder = Recorder::start(setup.data.clone()).map_err(no_thread)?;
-    let (handle, driver) =
-        driver::prepare(node, disk, clock, &limits, recorder.clone()).map_err(no_thread)?;
+    let (handle, mut ended) =
+        driver::start(node, disk, clock, &limits, recorder.clone()).map_err(no_thread)?;
     warn_about_overruled_options(config.clone(), &handle, args);
     tokio::spawn(turn_grpc_away_while_removed(handle.clone(), Arc::clone(&connections)));
 
@@ -211,9 +211,8 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     };
     let handler = api::handler(app.clone(), page);
     let servers = Servers::start(listeners, &app.connections, &app.security, &handler, &close);
-    // The node's wait for other members begins with its first turn, and a member that it dials may dial back to check
-    // its address. So calls must be taken before either.
-    let mut ended = driver.start();
+    handle.control(Control::TakesCalls);
+    // A member that this node dials may dial back to check its address, so the servers must run first.
     start_dialling(&app.transport, config.seeds);
 
     // `Some` if the node has ended by itself, and `None` if it was asked to stop.

@@ -140,6 +140,9 @@ pub(crate) struct Driver {
     /// After the start, requests of clients wait until the other members have been dialled. Only those members can tell
     /// whether this node runs on a copy of a data folder that is in use elsewhere.
     first_dials: FirstDials,
+    /// Whether the server takes the calls of other nodes yet. The node's waits for them begin with its first timer, so
+    /// it gets none before that.
+    takes_calls: bool,
     /// Where the answers to the open requests go.
     open_requests: BTreeMap<RequestId, AnswerSender>,
     workers: Workers,
@@ -158,14 +161,15 @@ pub(crate) struct Driver {
     phase: Phase,
 }
 
-/// Creates the driver of an opened node. What is sent to the handle waits until the driver is [started](Driver::start).
-pub(crate) fn prepare(
+/// Starts the driver of an opened node on the caller's runtime. The receiver gets the reason why it ended,
+/// and closes without one only if the driver panicked.
+pub(crate) fn start(
     node: Node,
     disk: FileDisk,
     clock: SystemClock,
     limits: &Arc<Limits>,
     recorder: Recorder,
-) -> io::Result<(Handle, Driver)> {
+) -> io::Result<(Handle, oneshot::Receiver<Ending>)> {
     let links = Links::new(node.hello().node, BacklogLimits::of_share(limits.budget.outgoing()));
     let (status, published_status) =
         Publisher::new(PublishedState::of(&node, &links, clock.now().mono));
@@ -173,7 +177,7 @@ pub(crate) fn prepare(
     let workers = Workers::start(&disk, handle.reporter())?;
     let readers = Readers::new(&disk, handle.reporter());
 
-    let driver = Driver {
+    let mut driver = Driver {
         links,
         handled_at: clock.now().mono,
         gathering_since: None,
@@ -182,6 +186,7 @@ pub(crate) fn prepare(
             clock.mono(),
             node.addresses().into_iter().map(|(member, _)| member),
         ),
+        takes_calls: false,
         node,
         disk,
         clock,
@@ -198,22 +203,17 @@ pub(crate) fn prepare(
         users_current_until: Arc::clone(&handle.shared.users_current_until),
         phase: Phase::Serving,
     };
-    Ok((handle, driver))
+
+    let (report_end, ended) = oneshot::channel();
+    tokio::spawn(async move {
+        let meter = Arc::clone(&driver.meter);
+        let ending = meter.count_busy_time(driver.run()).await;
+        let _ = report_end.send(ending);
+    });
+    Ok((handle, ended))
 }
 
 impl Driver {
-    /// Runs the driver on the caller's runtime. The receiver gets the reason why it ended, and closes without one only
-    /// if the driver panicked.
-    pub(crate) fn start(mut self) -> oneshot::Receiver<Ending> {
-        let (report_end, ended) = oneshot::channel();
-        tokio::spawn(async move {
-            let meter = Arc::clone(&self.meter);
-            let ending = meter.count_busy_time(self.run()).await;
-            let _ = report_end.send(ending);
-        });
-        ended
-    }
-
     // The turns.
 
     async fn run(&mut self) -> Ending {
@@ -231,17 +231,21 @@ impl Driver {
             tokio::task::yield_now().await;
             self.handle_queued();
 
-            if self.node.next_deadline().is_some_and(|deadline| deadline <= self.clock.mono()) {
+            if self.next_deadline().is_some_and(|deadline| deadline <= self.clock.mono()) {
                 self.handle(Input::Timer);
                 self.review_links();
             }
         }
     }
 
+    /// When the node gets its next timer.
+    fn next_deadline(&self) -> Option<Mono> {
+        if self.takes_calls { self.node.next_deadline() } else { None }
+    }
+
     /// Waits for the next event or the deadline, and handles that one event.
     async fn wait(&mut self) {
-        let deadline =
-            self.node.next_deadline().map(|deadline| self.clock.instant(deadline).into());
+        let deadline = self.next_deadline().map(|deadline| self.clock.instant(deadline).into());
         let until = [deadline, self.phase.deadline()].into_iter().flatten().min();
         let timer = async {
             match until {
@@ -330,6 +334,7 @@ impl Driver {
                     self.change_links(|links| links.on_dial_refused(member));
                 }
             }
+            Control::TakesCalls => self.takes_calls = true,
             Control::Unlink(peer) => self.change_links(|links| links.take_down(peer)),
             // A node without a layout has not joined a cluster yet, and cannot join under this name.
             Control::NameTaken if self.node.layout().is_none() => {

@@ -22,6 +22,8 @@ use super::links::Connection;
 
 /// Events that bypass the bounded queues.
 pub(crate) enum Control {
+    /// The server has begun to take the calls of other nodes.
+    TakesCalls,
     /// An input for the node: a sync or job has ended, or a client cancels.
     Input(Input),
     /// A connection has closed.
