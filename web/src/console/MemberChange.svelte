@@ -109,7 +109,7 @@
     const query =
       step === 'add'
         ? `add=${encodeURIComponent(address)}&zone=${encodeURIComponent(zone)}`
-        : `remove=${encodeURIComponent(name)}`;
+        : `remove=${encodeURIComponent(name)}&force=${needsForce}`;
 
     const { members } = await call<{ members: ListedMember[] }>('v1/members');
     hasLastCopies = members.some((member) => member.name === name && isSoleHolder(member));

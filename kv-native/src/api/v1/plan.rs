@@ -18,6 +18,7 @@ use crate::service::status::zone_warning;
         ("weight" = Option<u32>, Query, minimum = 1, description = "With `add`: its weight; 1 if omitted."),
         ("zone" = Option<String>, Query, description = "With `add`: its zone; none if omitted."),
         ("remove" = Option<String>, Query, description = "The name of a member to remove."),
+        ("force" = Option<bool>, Query, description = "With `remove`: plan even if the member cannot hand over its keys."),
     ),
     responses(
         (status = 200, body = Plan, description = "The plan; nothing was changed"),
@@ -64,7 +65,9 @@ fn change_of(query: &Query) -> Result<MemberChange, Failure> {
             let placement = Placement { weight, zone: query.text("zone").unwrap_or_default() };
             Ok(MemberChange::Add { address, placement })
         }
-        (None, Some(name)) => Ok(MemberChange::Remove { name }),
+        (None, Some(name)) => {
+            Ok(MemberChange::Remove { name, force: query.flag("force")?.unwrap_or(false) })
+        }
         _ => {
             let message = "specify either add=HOST:PORT or remove=NAME";
             Err(Failure::new(Code::InvalidOption, message))

@@ -17,8 +17,8 @@ const NEW_NODE: &str = "(new node)";
 pub(crate) enum MemberChange {
     /// Adds the node at `HOST:PORT`.
     Add { address: String, placement: Placement },
-    /// Removes the member with this name.
-    Remove { name: String },
+    /// Removes the member with this name. With `force`, that member need not be able to hand over its keys.
+    Remove { name: String, force: bool },
 }
 
 /// The effect of a change on the `eventual` keyspace.
@@ -48,8 +48,10 @@ impl Cluster<'_> {
             self.check_new_address(address)?;
         }
 
+        let is_forced = matches!(change, MemberChange::Remove { force: true, .. });
         let command = command_of(before, change)?;
         if let ClusterCommand::RemoveMember { node, .. } = command
+            && !is_forced
             && let Some(conflict) = view.obstacle_to_removal(node)
         {
             return Err(RequestError::from(conflict).into());
@@ -84,7 +86,7 @@ fn command_of(layout: &Layout, change: MemberChange) -> Result<ClusterCommand, E
                 release: Release::default(),
             })
         }
-        MemberChange::Remove { name } => Ok(ClusterCommand::RemoveMember {
+        MemberChange::Remove { name, .. } => Ok(ClusterCommand::RemoveMember {
             node: member_named(Some(layout), &name)?,
             force: false,
         }),
