@@ -16,7 +16,7 @@ use crate::model::time::{ExpiryTime, FormerClock, HybridClock, Micros, Now, Wall
 /// A smaller difference between the two clocks is no jump, because they are not read at the same instant.
 const JUMP_MIN: Micros = Micros::from_millis(1_000);
 
-/// How many jumps are told apart.
+/// The most jumps that are kept separately.
 const JUMPS_MAX: usize = 16;
 
 /// With this many members, the other clocks outvote one that jumps.
