@@ -31,7 +31,7 @@ mod wording;
 mod words;
 
 pub use play::challenge;
-pub use play::tape::{Input, Recording, Tape};
+pub use play::tape::{Input, Recording, SavedBranch, SavedTape, Tape};
 pub use script::lesson;
 pub use view::{controls, details, diagram, inspection};
 

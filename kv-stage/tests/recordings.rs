@@ -5,7 +5,7 @@ use kv_core::primitives::rng::Rng;
 use kv_sim::{Action, SimConfig, World, nemesis};
 use kv_stage::lesson::draft;
 use kv_stage::scene::{Phase, Scene};
-use kv_stage::{Input, Recording, Tape};
+use kv_stage::{Input, Recording, SavedTape, Tape};
 
 use crate::{Reader, assert_has, one_key, said, step, test_or_soak};
 
@@ -104,6 +104,34 @@ fn a_command_in_the_past_begins_a_branch_with_its_own_verdicts() {
     assert_eq!((tape.overview().branch, tape.story().contains("and missed")), (1, false));
     tape.switch(0);
     assert_eq!(tape.catch_up(), end);
+}
+
+#[test]
+fn a_saved_tape_comes_back_with_its_branches_and_its_frame() {
+    let mut tape = one_key(3);
+    let first_end = tape.give("power n2; phone: look", 300);
+    tape.seek(5);
+    tape.catch_up();
+    tape.give("power n3; phone: save eggs", 300);
+    tape.seek(8);
+    let left = tape.catch_up();
+
+    let mut resumed = Tape::resume(tape.saved()).unwrap();
+    assert_eq!(resumed.catch_up(), left);
+    assert_eq!(resumed.story(), tape.story(), "the timeline knows what comes later");
+    assert_eq!(
+        (resumed.overview().branches, resumed.overview().branch),
+        (tape.overview().branches, 1)
+    );
+
+    resumed.switch(0);
+    resumed.seek(first_end.frame);
+    assert_eq!(resumed.catch_up(), first_end);
+
+    assert!(Tape::resume(SavedTape { branch: 2, ..tape.saved() }).is_err());
+    let mut shortened = tape.saved();
+    shortened.branches[1].length = 0;
+    assert!(Tape::resume(shortened).is_err());
 }
 
 #[test]

@@ -30,7 +30,7 @@ use kv_stage::inspection::{Inspected, Inspection};
 use kv_stage::lesson::{self, LessonError};
 use kv_stage::notice::Notices;
 use kv_stage::scene::{Overview, Scene, Words};
-use kv_stage::{Recording, Tape};
+use kv_stage::{Recording, SavedTape, Tape};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tsify::{Ts, Tsify};
@@ -66,6 +66,16 @@ impl Simulation {
     pub fn load(recording: Ts<Recording>) -> Result<Self, JsValue> {
         let recording = from_js(recording).map_err(|_| JsError::new("the recording is damaged"))?;
         Tape::load(recording).map(Played::Script).map(Self).map_err(mistake)
+    }
+
+    /// Opens a saved tape, which [`Self::work`] then plays to its frame.
+    ///
+    /// # Errors
+    ///
+    /// If the tape is damaged, or its script has a mistake.
+    pub fn resume(saved: Ts<SavedTape>) -> Result<Self, JsValue> {
+        let saved = from_js(saved).map_err(|_| JsError::new("the run is damaged"))?;
+        Tape::resume(saved).map(Played::Script).map(Self).map_err(mistake)
     }
 
     /// Goes to the beginning of a step, and forgets what the reader has done.
@@ -272,6 +282,15 @@ impl Simulation {
     /// If the result cannot be converted for JavaScript.
     pub fn recording(&mut self) -> Result<Ts<Recording>, JsError> {
         to_js(&self.tape(|tape| tape.recording()))
+    }
+
+    /// The tape with all its branches, for [`Self::resume`].
+    ///
+    /// # Errors
+    ///
+    /// If the result cannot be converted for JavaScript.
+    pub fn saved(&mut self) -> Result<Ts<SavedTape>, JsError> {
+        to_js(&self.tape(|tape| tape.saved()))
     }
 
     /// The script with the current run, a title and captions written into it.

@@ -16,6 +16,7 @@ mod application;
 mod checkpoints;
 mod demo;
 mod output;
+mod saved;
 
 use std::rc::Rc;
 
@@ -26,6 +27,7 @@ use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 
 use self::checkpoints::Branch;
+pub use self::saved::{SavedBranch, SavedTape};
 use super::player::{GO, Player, WAIT_FRAMES_IF_CHANGED};
 use crate::run::Pin;
 use crate::scene::Phase;
@@ -101,6 +103,8 @@ struct Schedule {
 #[derive(Clone, Copy)]
 enum Destination {
     Frame(u32),
+    /// A frame, once the branch has been played to its end. The timeline then knows the events after that frame.
+    FrameByWayOfEnd(u32),
     /// The end of a replay: all commands have been given, and all is quiet again.
     Outcome {
         /// For how many frames the next command, or else the end, has waited for all to become quiet.
@@ -113,6 +117,13 @@ enum Destination {
 struct Arrival {
     at: Mono,
     number: u64,
+}
+
+/// Refuses commands that are not sorted by their frames, or that come after the last frame.
+fn check_order(inputs: &[Input], length: u32) -> Result<(), ActionRefused> {
+    let is_in_order = inputs.is_sorted_by_key(|input| input.frame)
+        && inputs.last().is_none_or(|last| last.frame <= length);
+    if is_in_order { Ok(()) } else { refuse("the commands of the recording are not in order") }
 }
 
 impl Tape {
@@ -137,11 +148,7 @@ impl Tape {
     /// If its script has a mistake or lacks the step, its commands are out of order, or a slider is refused.
     pub fn load(recording: Recording) -> Result<Self, LessonError> {
         let Recording { source, step, pins, twin, inputs, length } = recording;
-        let is_in_order = inputs.is_sorted_by_key(|input| input.frame)
-            && inputs.last().is_none_or(|last| last.frame <= length);
-        if !is_in_order {
-            return refuse("the commands of the recording are not in order")?;
-        }
+        check_order(&inputs, length)?;
 
         let mut tape = Self::new(&source, step)?;
         tape.restart(pins, twin, Schedule { inputs, length })?;
@@ -353,6 +360,13 @@ impl Tape {
         let is_reached = match self.destination {
             None => true,
             Some(Destination::Frame(frame)) => self.frame() >= frame,
+            Some(Destination::FrameByWayOfEnd(frame)) => {
+                if self.frame() >= self.current_branch().length {
+                    self.seek(frame);
+                    return self.work();
+                }
+                false
+            }
             Some(Destination::Outcome { frames_waited }) => {
                 if self.has_played_to_end() {
                     self.destination =
