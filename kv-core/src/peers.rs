@@ -307,7 +307,7 @@ impl Peers {
             self.performance.on_timing(now.mono, from, **timing);
         }
         if self.gossip.is_other_member(from) {
-            self.clocks.note(now.mono, from, *wall);
+            self.clocks.note(now, from, *wall, self.performance.round_trip(from));
         }
 
         // `allowed` is how long the sender's own settings let a member be silent before it is suspected. Those settings

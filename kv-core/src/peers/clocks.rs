@@ -4,8 +4,9 @@
 //! clock, which never jumps. So it can tell at any moment what each other clock shows, and notices at once if its own
 //! wall clock jumps. It trusts its own clock while that is close to the median of all, and uses the median otherwise.
 //!
-//! A delayed message makes its sender's clock look slow. So of the recent offsets of each clock, the greatest counts.
-//! Old offsets must stop counting, or a clock that was set back would look fast for ever.
+//! A delayed message makes its sender's clock look slow. So half of the link's round trip is added to a time that is
+//! behind, and of the recent offsets of each clock, the greatest counts. Old offsets must stop counting, or a clock
+//! that was set back would look fast for ever.
 
 use alloc::vec::Vec;
 
@@ -14,7 +15,7 @@ use crate::model::time::{AgreedTime, Micros, Mono, Now, Wall};
 use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::primitives::pairs::Pairs;
 
-/// How far a clock may be from the median and still count as right. This must exceed the latency of links.
+/// How far a clock may be from the median and still count as right.
 const TOLERANCE: Micros = Micros::from_millis(1_000);
 
 /// Readings are grouped in periods of this length. Those of the last two periods with any reading count.
@@ -42,9 +43,15 @@ struct Readings {
 }
 
 impl Clocks {
-    /// Notes the time in a message that has just arrived.
-    pub(super) fn note(&mut self, now: Mono, node: NodeId, wall: Wall) {
-        let offset = i128::from(wall.0) - i128::from(now.0);
+    /// Notes the time in a message that has just arrived, over a link with this round trip.
+    pub(super) fn note(&mut self, now: Now, node: NodeId, sent: Wall, round_trip: Micros) {
+        // The way back may be the slow one. So the latency can explain why a clock seems behind, but never puts it
+        // ahead of this node's, which could end lifetimes early.
+        let behind = now.wall.0.saturating_sub(sent.0);
+        let wall = sent.0 + behind.min(round_trip.0 / 2);
+
+        let now = now.mono;
+        let offset = i128::from(wall) - i128::from(now.0);
         let new_period = Readings { since: now, current: offset, previous: offset };
         let readings = self.readings.get_or_insert(node, new_period);
         if PERIOD <= now - readings.since {
@@ -129,10 +136,10 @@ mod tests {
     /// The earliest and the latest time, and the error, if the clocks show these seconds.
     fn check(own: u64, others: &[u64]) -> (u64, u64, Option<i64>) {
         let mut clocks = Clocks::default();
-        for (node, wall) in (0..).zip(others) {
-            clocks.note(Mono(5), NodeId(node), Wall(wall * SECOND));
-        }
         let now = Now { mono: Mono(5), wall: Wall(own * SECOND) };
+        for (node, wall) in (0..).zip(others) {
+            clocks.note(now, NodeId(node), Wall(wall * SECOND), Micros(0));
+        }
         let AgreedTime { earliest, latest, .. } = clocks.agreed(now);
         (earliest.0 / SECOND, latest.0 / SECOND, clocks.error_ms(now))
     }
@@ -149,11 +156,31 @@ mod tests {
     }
 
     #[test]
+    fn a_slow_link_explains_only_its_own_latency() {
+        let now = Now { mono: Mono(5), wall: Wall(100 * SECOND) };
+        let error_ms = |sent_second: u64, round_trip_seconds: u64| {
+            let mut clocks = Clocks::default();
+            let round_trip = Micros(round_trip_seconds * SECOND);
+            for node in [NodeId(1), NodeId(2)] {
+                clocks.note(now, node, Wall(sent_second * SECOND), round_trip);
+            }
+            clocks.error_ms(now)
+        };
+
+        assert_eq!(error_ms(98, 0), Some(2_000));
+        assert_eq!(error_ms(98, 4), None);
+        assert_eq!(error_ms(90, 4), Some(8_000));
+        // Here, only the other direction is slow.
+        assert_eq!(error_ms(100, 4), None);
+    }
+
+    #[test]
     fn messages_that_waited_for_a_paused_node_do_not_make_its_clock_look_wrong() {
         let mut clocks = Clocks::default();
         for (arrival, sent) in [(0, 100), (30, 101), (30, 102)] {
+            let now = Now { mono: Mono(arrival * SECOND), wall: Wall((100 + arrival) * SECOND) };
             for node in [NodeId(1), NodeId(2)] {
-                clocks.note(Mono(arrival * SECOND), node, Wall(sent * SECOND));
+                clocks.note(now, node, Wall(sent * SECOND), Micros(0));
             }
         }
         let now = Now { mono: Mono(30 * SECOND), wall: Wall(130 * SECOND) };

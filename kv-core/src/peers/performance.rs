@@ -369,6 +369,12 @@ impl Performance {
         is_much_slower(peer.link.repeated(), usual, RETRANSMISSION_MS)
     }
 
+    /// The current round trip to a member; 0 if it is unknown.
+    pub(super) fn round_trip(&self, node: NodeId) -> Micros {
+        let millis = self.peers.get(node).map_or(0, |peer| peer.link.current());
+        Micros::from_millis(millis.into())
+    }
+
     /// The current round trip to each member whose link has been measured lately.
     pub(super) fn round_trips(&self, now: Mono) -> impl Iterator<Item = (NodeId, Micros)> {
         self.peers
