@@ -9,6 +9,9 @@
 //! Each request is a measurement, from [`Allowance::begin`] to [`Allowance::end`]. If 1 MiB was under way and the
 //! request took twice the target time, then half a MiB would have met the target. Windows that share a link see the
 //! same delay, so together they keep to the target as well (after FAST TCP, by Wei, Jin, Low and Hegde, 2006).
+//!
+//! Requests use several links. Those on fast links end soon and are replaced, so the whole allowance ends up on the
+//! slowest one. That link alone must therefore carry it in time.
 
 use alloc::collections::BTreeSet;
 
@@ -28,6 +31,10 @@ const FIRST_GUESS_BYTES_PER_MS: u64 = 128;
 /// a long one.
 const GROWTH_FACTOR: u64 = 4;
 
+/// A request has used a faster link than an older one that is still open, if it began later by more than the target
+/// time divided by this.
+const OVERTAKING_DIVISOR: u64 = 8;
+
 /// A request of up to this many bytes is *small*: its time hardly depends on the bandwidth.
 const SMALL_BYTES: u64 = 4 << 10;
 
@@ -38,7 +45,7 @@ pub(super) struct Allowance {
     allowed_bytes: u64,
     /// The bytes of the open requests.
     open_bytes: u64,
-    /// The bytes of all requests that have succeeded.
+    /// The bytes of all requests that have succeeded, except for those that have used a faster link than others.
     finished_bytes: u64,
     /// How long a request takes if it does not wait for others. `None` until a request has succeeded.
     fastest: Option<Micros>,
@@ -66,7 +73,7 @@ pub(super) struct Measurement {
     allowed_bytes: u64,
     /// The bytes of the open requests, including this one.
     open_bytes: u64,
-    /// The bytes of all requests that had succeeded.
+    /// The [`Allowance::finished_bytes`] at that time.
     finished_bytes: u64,
 }
 
@@ -127,17 +134,28 @@ impl Allowance {
         self.open_bytes -= request.request_bytes;
         self.large_requests.remove(&request.start);
         if has_succeeded {
-            self.finished_bytes += request.request_bytes;
             self.update_fastest(&request, took);
         }
 
         let target = self.target(timeout);
+        if has_succeeded && !self.has_used_faster_link(&request, target) {
+            self.finished_bytes += request.request_bytes;
+        }
+
         let was_slow_with_many_bytes = took > target && request.open_bytes > BYTES_MIN;
         if was_slow_with_many_bytes {
             self.shrink(&request, took, target, now);
         } else if has_succeeded && self.no_growth_until <= now {
             self.grow(&request, took, target, now);
         }
+    }
+
+    /// Whether a request that has just ended has overtaken a large one that began much earlier.
+    fn has_used_faster_link(&self, request: &Measurement, target: Micros) -> bool {
+        let head_start_max = Micros(target.0 / OVERTAKING_DIVISOR);
+        self.large_requests
+            .first()
+            .is_some_and(|oldest| oldest.at + head_start_max < request.start.at)
     }
 
     /// Lowers the allowance to the bytes with which a slow request would have met the target. Growth then pauses for as
