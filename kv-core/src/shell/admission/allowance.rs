@@ -32,7 +32,7 @@ const FIRST_GUESS_BYTES_PER_MS: u64 = 128;
 const GROWTH_FACTOR: u64 = 4;
 
 /// A request has used a faster link than an older one that is still open, if it began later by more than the target
-/// time divided by this.
+/// time divided by this, plus a round trip.
 const OVERTAKING_DIVISOR: u64 = 8;
 
 /// A request of up to this many bytes is *small*: its time hardly depends on the bandwidth.
@@ -152,7 +152,9 @@ impl Allowance {
 
     /// Whether a request that has just ended has overtaken a large one that began much earlier.
     fn has_used_faster_link(&self, request: &Measurement, target: Micros) -> bool {
-        let head_start_max = Micros(target.0 / OVERTAKING_DIVISOR);
+        // A request that is forwarded needs one more round trip, even if no link is full.
+        let round_trip = self.fastest.unwrap_or_default();
+        let head_start_max = Micros(target.0 / OVERTAKING_DIVISOR + round_trip.0);
         self.large_requests
             .first()
             .is_some_and(|oldest| oldest.at + head_start_max < request.start.at)
