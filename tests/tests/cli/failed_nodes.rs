@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::lost_responses::Relay;
 use super::scripted_node::restarting_node;
-use super::{json_command, kv};
+use super::{JsonRun, json_command, kv};
 
 const KEYSPACES: [&str; 3] = ["eventual", "causal", "strong"];
 
@@ -71,11 +71,13 @@ fn an_import_from_a_pipe_outlives_a_frozen_node() {
 fn an_import_names_a_key_whose_earlier_line_may_still_arrive() {
     let node = NodeProcess::single(&[]);
     let relay = Relay::start(&node.address, "/import");
-    let file = node.folder().join("lines");
-    std::fs::write(&file, lines_of(0..2) + r#"{"key": "k1", "value": "later"}"#).unwrap();
+    // Of a file, only the last line of each key would be written.
+    let (pipe, mut input) = std::io::pipe().unwrap();
+    input.write_all((lines_of(0..2) + r#"{"key": "k1", "value": "later"}"#).as_bytes()).unwrap();
+    drop(input);
 
-    let ran =
-        kv(&format!("{},{}", relay.address, node.address), &format!("import {}", file.display()));
+    let mut import = json_command(&format!("{},{}", relay.address, node.address), "import");
+    let ran = JsonRun::of(import.stdin(pipe));
     assert_eq!(ran.failed(10, "partial", "partial")["unknown_keys"], json!(["eventual/k1"]));
     assert_eq!(kv(&node.address, "get k1").done()["value"], "later");
 }

@@ -61,6 +61,39 @@ fn an_import_replaces_a_value_only_with_consent() {
     }
 }
 
+#[test]
+#[ignore = "slow"]
+fn the_last_line_of_a_key_decides_and_the_key_counts_once() {
+    let node = NodeProcess::single(&[]);
+    let lines_with = |key: &str, others: usize| {
+        let between: String = (0..others).map(|number| line(&number.to_string(), "v")).collect();
+        line(key, "first") + &between + &line(key, "last")
+    };
+
+    // In the file, the two lines are in different chunks.
+    let file = lines_with("file", 5_000);
+    let pipe = lines_with("pipe", 1);
+    for _ in 0..2 {
+        import_file(&node, "--keyspace strong", &file).says(0, "imported 5,001 keys");
+        import_pipe(&node, "--keyspace strong", &pipe).says(0, "imported 2 keys");
+    }
+
+    let revision = run(&node, "history").ok();
+    for key in ["file", "pipe"] {
+        let changes = line(key, "last") + &line(key, "other") + &line(key, "another");
+        import_file(&node, "--keyspace strong", &changes).says(2, "the values of 1 key,");
+        assert_eq!(run(&node, &format!("get {key} --keyspace strong")).ok(), "last");
+    }
+    assert_eq!(run(&node, "history").ok(), revision);
+
+    let changes = line("pipe", "other") + &line("pipe", "another");
+    import_pipe(&node, "--keyspace strong", &changes).says(2, "line 2 would replace");
+
+    // An overruled value never appears, not even for a moment.
+    let written: Value = run(&node, "get file --keyspace strong --json").ok().parse().unwrap();
+    assert_eq!(written["version"], 2);
+}
+
 /// The imports are large enough for listings, and the store grows until its keyspaces and prefixes have too many keys
 /// for one.
 #[test]
@@ -80,6 +113,8 @@ fn random_imports_stop_exactly_if_they_would_replace_a_value() {
             }
 
             let conflict = model.keys().nth(random.below(2 * model.len() as u64 + 1) as usize);
+            // A later line would overrule the conflict.
+            records.retain(|(key, _)| Some(key) != conflict);
             let position = random.below(records.len() as u64) as usize;
             let is_file = round % 2 == 0;
             let mut written = records.len();
@@ -270,4 +305,34 @@ fn the_records_of_an_http_scan_are_not_imported_under_encoded_keys() {
         import_pipe(&to, &format!("{options} --keys literal"), &record).ok();
         assert_eq!(contents(&to, keyspace)["app%2Fcolor"], "blue");
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_binary_value_does_not_make_a_record_of_the_api_pass_for_an_export() {
+    let [from, to] = [(); 2].map(|()| NodeProcess::single(&[]));
+    for keyspace in ["eventual", "causal"] {
+        let options = format!("--keyspace {keyspace}");
+        for key in ["app%2Flogo", "logo"] {
+            from.put(&format!("/v1/{keyspace}/keys/{key}"), b"\xff").expect(200);
+        }
+        let page = from.get(&format!("/v1/{keyspace}/keys")).json();
+        let records = page["records"].as_array().unwrap().iter();
+        let records: String = records.map(|record| format!("{record}\n")).collect();
+
+        import_file(&to, &options, &records).says(2, "--keys percent-encoded");
+        assert!(contents(&to, keyspace).is_empty());
+        assert_contains(&import_pipe(&to, &options, &records).err, "--keys percent-encoded");
+        import_file(&to, &format!("{options} --keys percent-encoded"), &records).ok();
+        assert_eq!(contents(&to, keyspace), contents(&from, keyspace));
+    }
+
+    // In an export of release 0.5.0, the other lines show that the key is literal.
+    let doubtful = "{\"key\":\"a%20b\",\"value_base64\":\"/w==\"}\n";
+    let text = line("text", "v");
+    let done = "kv: imported 2 keys into strong\n";
+    assert_eq!(import_file(&to, "--keyspace strong", &format!("{doubtful}{text}")).err, done);
+    assert_eq!(import_pipe(&to, "--keyspace strong", &format!("{text}{doubtful}")).err, done);
+    import_pipe(&to, "--keyspace strong --keys literal", doubtful).ok();
+    assert_eq!(Vec::from_iter(contents(&to, "strong").into_keys()), ["a%20b", "text"]);
 }

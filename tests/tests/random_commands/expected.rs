@@ -137,14 +137,19 @@ impl Model {
         // A file is checked first, but a pipe is written as it comes.
         let refusals: &[i32] = if input.is_piped { &[USAGE, PARTIAL] } else { &[USAGE] };
 
-        for line in lines {
+        for (index, line) in lines.iter().enumerate() {
             let Some(write) = write_of(line, command.keyspace) else {
                 expected.refuse(refusals);
                 continue;
             };
             if !command.has(Flag::Yes) {
                 let needs_consent = self.needs_consent(&write, &expected.writes);
-                expected.refuse_if(needs_consent, refusals);
+                // The command reads no further than the first bad line.
+                let mut later =
+                    lines[index + 1..].iter().map_while(|line| write_of(line, command.keyspace));
+                if later.all(|later| later.place != write.place) {
+                    expected.refuse_if(needs_consent, refusals);
+                }
                 if needs_consent == Truth::Yes {
                     continue;
                 }

@@ -1,6 +1,6 @@
 //! The model: the keys and files that the commands so far have left, and whether a report fits them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::expected::Expected;
 use super::folder::{Content, EXPORT, Line};
@@ -113,7 +113,8 @@ impl Model {
                 self.store.check_count(report.number("/deleted")?, under(space, prefix))
             }
             Action::Import(_) => {
-                require(report.number("/imported")? == expected.writes.len(), "it miscounts")
+                let keys = BTreeSet::from_iter(expected.writes.iter().map(|write| &write.place));
+                require(report.number("/imported")? == keys.len(), "it miscounts")
             }
             Action::Txn(input) => {
                 let Content::Transaction(transaction) = self.file(input.file) else {

@@ -3,16 +3,21 @@
 //! An import adds keys freely, but removes a present value only with the user's consent. A file is read twice: the
 //! first pass checks every line, and asks if values would be replaced. A pipe can be read only once, so its records are
 //! checked and written in *chunks*, and the import stops at the first one that it must not write.
+//!
+//! A key may occur in several lines, of which only the last needs consent. Of a file, only that line is written.
 
 mod lines;
+mod repeats;
 
 use std::collections::{BTreeSet, HashSet};
 use std::hash::{BuildHasher, RandomState};
+use std::mem;
 
 use kv_core::model::request::strong::OPERATIONS_MAX;
 use serde_json::json;
 
 use self::lines::Lines;
+use self::repeats::{KEYS_MAX, Repeats};
 use super::args::ImportArgs;
 use super::command_client::CommandClient;
 use super::loader::{Loader, keys, load};
@@ -23,20 +28,16 @@ use crate::cli::{Exit, ask_to_continue, report_done, tell};
 /// A chunk ends once its keys and values have this many bytes.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// For how many keys of a pipe the import remembers that it has written them itself.
-const OWN_KEYS_MAX: usize = 1 << 20;
-
 /// Runs `kv import`.
 pub(crate) fn import(args: &ImportArgs) -> Result<(), Exit> {
     let mut lines = Lines::open(args)?;
     args.target.run(|client| {
-        let mut guard = None;
-        if lines.can_rewind() {
-            check_file(client, &mut lines, args.yes)?;
-            lines.rewind()?;
-        } else if !args.yes {
-            guard = Some(PipeGuard::new(client));
+        let mut repeats = Repeats::default();
+        let is_file = lines.can_rewind();
+        if is_file {
+            repeats = check_file(client, &mut lines, args.yes)?;
         }
+        let mut guard = if is_file || args.yes { None } else { Some(PipeGuard::new(client)) };
 
         let mut keyspaces = BTreeSet::new();
         let feed = |loader: &mut Loader| {
@@ -44,7 +45,11 @@ pub(crate) fn import(args: &ImportArgs) -> Result<(), Exit> {
                 let checked = guard.as_mut().map_or(Ok(()), |guard| guard.check(&mut chunk));
                 for incoming in chunk {
                     keyspaces.insert(incoming.keyspace.name());
-                    loader.add(incoming)?;
+                    if !is_file && repeats.note(&incoming) {
+                        loader.add_again(incoming)?;
+                    } else if !repeats.is_overruled(&incoming) {
+                        loader.add(incoming)?;
+                    }
                 }
                 checked
             })
@@ -81,33 +86,62 @@ fn for_each_chunk(
         bytes += record.key.len() + record.values.iter().map(|value| value.len()).sum::<usize>();
         chunk.push(incoming);
         if chunk.len() == OPERATIONS_MAX || bytes >= CHUNK_BYTES {
-            take(std::mem::take(&mut chunk))?;
+            take(mem::take(&mut chunk))?;
             bytes = 0;
         }
     }
 }
 
-/// Checks every line of a file. Unless the import `is_preapproved`, asks before it would replace values.
+/// Checks every line of a file, and rewinds it. Unless the import `is_preapproved`, asks before it would replace values.
 fn check_file(
     client: &CommandClient,
     lines: &mut Lines<'_>,
     is_preapproved: bool,
-) -> Result<(), Exit> {
+) -> Result<Repeats, Exit> {
+    let mut repeats = Repeats::default();
+    let mut replaced = find_replaced(client, lines, |incoming| {
+        repeats.note(incoming);
+        !is_preapproved
+    })?;
+
+    // Only the end of the file shows which lines are overruled.
+    if replaced.count > 0 && !repeats.is_empty() {
+        replaced = find_replaced(client, lines, |incoming| !repeats.is_overruled(incoming))?;
+    }
+
+    if let Replaced { count, first: Some(example) } = replaced {
+        tell(&format!("the import would replace the values of {}, such as {example}", keys(count)));
+        ask_to_continue("Replace them?", is_preapproved)
+            .map_err(|exit| exit.with("replaces", count))?;
+    }
+    Ok(repeats)
+}
+
+/// The keys that would lose a value.
+#[derive(Default)]
+struct Replaced {
+    count: u64,
+    first: Option<String>,
+}
+
+/// Reads a whole file, and rewinds it. Compares the lines that `is_compared` chooses with the present values.
+fn find_replaced(
+    client: &CommandClient,
+    lines: &mut Lines<'_>,
+    mut is_compared: impl FnMut(&Incoming) -> bool,
+) -> Result<Replaced, Exit> {
     let bar = key_counter("checked");
     let mut present = PresentKeys::new(client);
-    let mut replaced = 0;
-    let mut first_replaced = None;
+    let mut replaced = Replaced::default();
 
-    let checked = for_each_chunk(client, lines, |chunk| {
+    let checked = for_each_chunk(client, lines, |mut chunk| {
         bar.inc(chunk.len() as u64);
-        if is_preapproved {
-            return Ok(());
-        }
+        chunk.retain(&mut is_compared);
 
         for (incoming, effect) in chunk.iter().zip(effects(&mut present, &chunk)?) {
             if effect == Effect::Replaces {
-                replaced += 1;
-                first_replaced.get_or_insert_with(|| incoming.name());
+                replaced.count += 1;
+                replaced.first.get_or_insert_with(|| incoming.name());
             }
         }
         Ok(())
@@ -115,9 +149,8 @@ fn check_file(
     bar.finish_and_clear();
     checked.map_err(|exit| exit.advise("In all, 0 keys were imported"))?;
 
-    let Some(example) = first_replaced else { return Ok(()) };
-    tell(&format!("the import would replace the values of {}, such as {example}", keys(replaced)));
-    ask_to_continue("Replace them?", is_preapproved).map_err(|exit| exit.with("replaces", replaced))
+    lines.rewind()?;
+    Ok(replaced)
 }
 
 fn effects(present: &mut PresentKeys<'_>, chunk: &[Incoming]) -> Result<Vec<Effect>, Exit> {
@@ -145,23 +178,30 @@ impl<'a> PipeGuard<'a> {
         Self { present, own_keys: HashSet::new(), hasher: RandomState::new() }
     }
 
-    /// Fails if a record must not be written. The chunk then ends before that record.
+    /// Fails if a record must not be written. The chunk then ends before that record. Such a record is merely left out
+    /// if a later one in the chunk overrules it.
     fn check(&mut self, chunk: &mut Vec<Incoming>) -> Result<(), Exit> {
-        let effects = effects(&mut self.present, chunk).inspect_err(|_| chunk.clear())?;
+        let records = mem::take(chunk);
+        let effects = effects(&mut self.present, &records)?;
+        let mut repeats = Repeats::default();
+        for incoming in &records {
+            repeats.note(incoming);
+        }
 
-        for (index, effect) in effects.into_iter().enumerate() {
-            let incoming = &chunk[index];
-            let hash = || self.hasher.hash_one((incoming.keyspace.name(), &incoming.record.key));
+        for (incoming, effect) in records.into_iter().zip(effects) {
+            let hash = self.hasher.hash_one((incoming.keyspace.name(), &incoming.record.key));
+            if effect == Effect::Absent && self.own_keys.len() < KEYS_MAX {
+                self.own_keys.insert(hash);
+            }
 
-            if effect == Effect::Absent && self.own_keys.len() < OWN_KEYS_MAX {
-                self.own_keys.insert(hash());
-            } else if effect == Effect::Replaces && !self.own_keys.contains(&hash()) {
+            if effect != Effect::Replaces || self.own_keys.contains(&hash) {
+                chunk.push(incoming);
+            } else if !repeats.is_overruled(&incoming) {
                 let line = incoming.line.unwrap_or_default();
                 let message = format!(
                     "line {line} would replace the value of {}, which needs --yes",
                     incoming.name()
                 );
-                chunk.truncate(index);
                 return Err(Exit::misuse(message).with("line", line));
             }
         }

@@ -71,9 +71,12 @@ struct Operation {
     /// The line of the input from which the record comes.
     #[serde(skip)]
     line: Option<u64>,
+    /// Whether this is the first record of its key.
+    #[serde(skip)]
+    is_new_key: bool,
 }
 
-/// Runs `feed`, and writes the records that it adds. Returns their number, which `bar` counts, too.
+/// Runs `feed`, and writes the records that it adds. Returns the number of their keys, which `bar` counts, too.
 ///
 /// If `feed` fails, what it has added before is still written. A failure says how many keys were written, with the word
 /// in `past_participle`, such as "imported".
@@ -155,9 +158,21 @@ fn unknown_outcome_failure(keys: &[String]) -> Option<Exit> {
 
 impl Loader {
     /// Replaces the values of a key by those of the record, or deletes the key if there are none.
-    pub(crate) fn add(
+    pub(crate) fn add(&mut self, incoming: Incoming) -> Result<(), Exit> {
+        let is_new_key = true;
+        self.push(incoming, is_new_key)
+    }
+
+    /// Like [`Self::add`], for a key that has been added before, and so is not counted again.
+    pub(super) fn add_again(&mut self, incoming: Incoming) -> Result<(), Exit> {
+        let is_new_key = false;
+        self.push(incoming, is_new_key)
+    }
+
+    fn push(
         &mut self,
         Incoming { keyspace, record, line }: Incoming,
+        is_new_key: bool,
     ) -> Result<(), Exit> {
         // Each write is a value with its lifetime, or a delete if it has no value. The first write replaces all present
         // values, and the others become its siblings. A record lists its newest value first, so the values are written
@@ -190,6 +205,7 @@ impl Loader {
                 ttl_ms: lifetime.map(accepted_millis),
                 sibling: position > 0,
                 line,
+                is_new_key,
             });
         }
 
@@ -272,7 +288,7 @@ impl Writer<'_> {
         }
     }
 
-    /// Removes the operations of the keys that were written, and counts their records. `errors` has an entry for each
+    /// Removes the operations of the keys that were written, and counts those keys. `errors` has an entry for each
     /// operation. If one operation of a key has failed, all operations of that key stay.
     ///
     /// Returns the failure of the first key that stays. An unknown outcome counts as [`ErrorKind::Unavailable`], so
@@ -288,7 +304,7 @@ impl Writer<'_> {
             let mut errors_of_key = errors.drain(..of_key.len()).enumerate();
             let failure = errors_of_key.find_map(|(position, error)| Some((position, error?)));
             let Some((position, mut error)) = failure else {
-                self.bar.inc(1);
+                self.bar.inc(u64::from(of_key[0].is_new_key));
                 continue;
             };
 

@@ -4,6 +4,7 @@
 //! names all keys with some prefix. An import into an empty range needs one listing, and reads no key.
 
 use std::collections::{HashSet, VecDeque};
+use std::time::Duration;
 use std::{panic, thread};
 
 use bytes::Bytes;
@@ -30,6 +31,9 @@ const WORTH_LISTING: usize = 32;
 /// How many keys are read at a time. The client keeps as many connections to a node open.
 const THREADS: usize = 16;
 
+/// A lifetime that is shorter by no more than this counts as the same, because the clocks of the nodes differ.
+const LIFETIME_TOLERANCE: Duration = Duration::from_secs(5);
+
 /// A record on its way into a keyspace.
 pub(crate) struct Incoming {
     pub(crate) keyspace: KeyspaceName,
@@ -47,7 +51,7 @@ pub(crate) enum Effect {
     Absent,
     /// The record has all values of the key.
     Keeps,
-    /// The key would lose a value: at once, or because the record gives it a lifetime.
+    /// The key would lose a value: at once, or because the record gives it a shorter lifetime.
     Replaces,
 }
 
@@ -219,10 +223,14 @@ impl<'a> PresentKeys<'a> {
 /// The effect of a new record on a key that has values.
 fn effect_on(present: &Record, new: &Record) -> Effect {
     for (value, lifetime) in present.values.iter().zip(&present.lifetimes) {
-        let expires_anyway = lifetime.is_some() || present.lease.is_some();
+        // A lease can be revoked at any moment, so no lifetime is shorter.
+        let ends_by = |end: Duration| {
+            present.lease.is_some()
+                || lifetime.is_some_and(|left| left.saturating_sub(LIFETIME_TOLERANCE) <= end)
+        };
         let mut new_values = new.values.iter().zip(&new.lifetimes);
         let is_kept = new_values.any(|(new_value, new_lifetime)| {
-            new_value == value && (expires_anyway || new_lifetime.is_none())
+            new_value == value && new_lifetime.is_none_or(ends_by)
         });
         if !is_kept {
             return Effect::Replaces;
@@ -233,8 +241,6 @@ fn effect_on(present: &Record, new: &Record) -> Effect {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     /// A record with a value for each letter. A capital letter is the same value with a lifetime.
@@ -255,6 +261,16 @@ mod tests {
         for (present, new) in [("a", "b"), ("a", ""), ("ab", "a"), ("a", "A")] {
             let effect = effect_on(&record(present), &record(new));
             assert_eq!(effect, Effect::Replaces, "{present} {new}");
+        }
+    }
+
+    #[test]
+    fn a_shorter_lifetime_replaces_a_value_but_a_longer_one_keeps_it() {
+        let lasting =
+            |seconds| Record { lifetimes: vec![Some(Duration::from_secs(seconds))], ..record("a") };
+        for (new, effect) in [(1, Effect::Replaces), (3_599, Effect::Keeps), (7_200, Effect::Keeps)]
+        {
+            assert_eq!(effect_on(&lasting(3_600), &lasting(new)), effect, "{new}");
         }
     }
 }

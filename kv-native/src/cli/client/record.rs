@@ -149,24 +149,39 @@ pub(super) struct Parsed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum KeyOrigin {
     Base64,
-    /// The API cannot have written the line, or the key has no escapes.
-    Literal,
+    /// The API cannot have written the line.
+    Export,
+    /// The API may have written the line, but the key has no escapes.
+    Plain,
     /// The API may have written the line, and `kv export` cannot.
     Http,
     /// The API may have written the line, but so may `kv export` of release 0.5.0, which names no keyspace.
     EarlierExportOrHttp,
 }
 
+impl KeyOrigin {
+    /// Whether the line shows that its input is not from the API.
+    pub(super) fn rules_out_http(self) -> bool {
+        matches!(self, Self::Base64 | Self::Export)
+    }
+}
+
 impl Line {
     /// `json` is the text of this line.
     fn key_origin(&self, json: &[u8]) -> KeyOrigin {
         let (Some(key), None) = (&self.key, &self.key_base64) else { return KeyOrigin::Base64 };
-        let has_escapes =
-            key.contains('%') && decoded(key).is_some_and(|bytes| encoded(&bytes) == *key);
         let has_text =
             self.value.is_some() || self.siblings.iter().any(|sibling| sibling.value.is_some());
-        if !has_escapes || has_text || self.keyspace.is_some() {
-            return KeyOrigin::Literal;
+        if has_text || self.keyspace.is_some() {
+            return KeyOrigin::Export;
+        }
+
+        let is_encoded = decoded(key).is_some_and(|bytes| encoded(&bytes) == *key);
+        if !is_encoded {
+            return KeyOrigin::Export;
+        }
+        if !key.contains('%') {
+            return KeyOrigin::Plain;
         }
 
         // An export has base64 only for what is not text, and sorts its fields by their names.
@@ -251,7 +266,7 @@ mod tests {
 
     #[test]
     fn a_record_of_the_api_is_told_from_an_export() {
-        use KeyOrigin::{EarlierExportOrHttp, Http, Literal};
+        use KeyOrigin::{EarlierExportOrHttp, Export, Http, Plain};
         for (line, origin) in [
             (r#"{"key":"a%2Fb","value_base64":"YQ=="}"#, Http),
             (r#"{"key":"a%2Fb","siblings":[{"value_base64":"YQ=="}]}"#, Http),
@@ -260,10 +275,12 @@ mod tests {
                 r#"{"created":1,"key":"a%2Fb","revision":1,"value_base64":"/w=="}"#,
                 EarlierExportOrHttp,
             ),
-            (r#"{"key":"a%2Fb","keyspace":"causal","value_base64":"/w=="}"#, Literal),
-            (r#"{"key":"a%2Fb","value":"a"}"#, Literal),
-            (r#"{"key":"url/a%20b","value_base64":"YQ=="}"#, Literal),
-            (r#"{"key":"100%","value_base64":"YQ=="}"#, Literal),
+            (r#"{"key":"a%2Fb","value_base64":"/w=="}"#, EarlierExportOrHttp),
+            (r#"{"key":"a","value_base64":"/w=="}"#, Plain),
+            (r#"{"key":"a%2Fb","keyspace":"causal","value_base64":"/w=="}"#, Export),
+            (r#"{"key":"a%2Fb","value":"a"}"#, Export),
+            (r#"{"key":"url/a%20b","value_base64":"YQ=="}"#, Export),
+            (r#"{"key":"100%","value_base64":"YQ=="}"#, Export),
         ] {
             assert_eq!(parse(line.as_bytes()).unwrap().key_origin, origin, "{line}");
         }

@@ -21,7 +21,7 @@ use crate::cli::client::command_client::CommandClient;
 use crate::cli::client::present_keys::Incoming;
 use crate::cli::client::record::{KeyOrigin, Parsed, parse, printed};
 use crate::cli::client::settings::current_values;
-use crate::cli::{Exit, input, tell, warn};
+use crate::cli::{Exit, input, tell};
 
 /// The longest line, with room for the largest value if JSON escapes each of its bytes.
 const LINE_BYTES_MAX: u64 = 400 << 20;
@@ -42,7 +42,8 @@ pub(super) struct Lines<'a> {
     number: u64,
     /// The settings of the cluster, once the first record has needed them.
     settings: Option<Value>,
-    has_warned_of_keys: bool,
+    /// Whether some line has shown that the input is not from the HTTP API.
+    is_export: bool,
 }
 
 impl<'a> Lines<'a> {
@@ -68,7 +69,7 @@ impl<'a> Lines<'a> {
             line: Vec::new(),
             number: 0,
             settings: None,
-            has_warned_of_keys: false,
+            is_export: false,
         })
     }
 
@@ -79,9 +80,14 @@ impl<'a> Lines<'a> {
     /// Returns to the first line of a file.
     pub(super) fn rewind(&mut self) -> Result<(), Exit> {
         let start = self.start.expect("only a file is rewound");
-        self.number = 0;
-        self.reader.seek(SeekFrom::Start(start)).map_err(|error| unreadable(&self.name, &error))?;
-        Ok(())
+        self.return_to(start, 0)
+    }
+
+    /// Returns to a position in a file, which is the end of the line with this number.
+    fn return_to(&mut self, position: u64, number: u64) -> Result<(), Exit> {
+        self.number = number;
+        let moved = self.reader.seek(SeekFrom::Start(position));
+        moved.map(drop).map_err(|error| unreadable(&self.name, &error))
     }
 
     /// The next record, or `None` at the end. The client is asked for the limits of the cluster.
@@ -131,30 +137,47 @@ impl<'a> Lines<'a> {
         input::without_mark(&self.line).trim_ascii_end()
     }
 
-    /// Decodes a key if the user says that it is percent-encoded, and refuses one that probably is.
+    /// Decodes a key if the user says that it is percent-encoded, and refuses one that may be.
     fn settle_key(&mut self, record: &mut Record, origin: KeyOrigin) -> Result<(), Exit> {
-        const CHOICE: &str = "the HTTP API percent-encodes keys, but kv export does not. Choose with --keys percent-encoded or --keys literal";
+        self.is_export |= origin.rules_out_http();
 
-        match (self.args.keys, origin) {
-            (_, KeyOrigin::Base64) | (Some(KeyForm::Literal), _) | (None, KeyOrigin::Literal) => {}
+        let is_in_doubt = match (self.args.keys, origin) {
+            (_, KeyOrigin::Base64)
+            | (Some(KeyForm::Literal), _)
+            | (None, KeyOrigin::Export | KeyOrigin::Plain) => false,
             (Some(KeyForm::PercentEncoded), _) => {
                 let key = str::from_utf8(&record.key).ok().and_then(decoded);
                 record.key =
                     key.ok_or_else(|| self.refusal("its key is not percent-encoded"))?.into();
+                false
             }
-            (None, KeyOrigin::Http) => {
-                let key = printed(&record.key);
-                return Err(self.refusal(&format!("the key {key} may be encoded: {CHOICE}")));
-            }
-            (None, KeyOrigin::EarlierExportOrHttp) => {
-                if !self.has_warned_of_keys {
-                    let key = printed(&record.key);
-                    warn(&format!("the key {key} is taken literally; {CHOICE}"));
-                    self.has_warned_of_keys = true;
-                }
-            }
+            (None, KeyOrigin::Http) => true,
+            (None, KeyOrigin::EarlierExportOrHttp) => !self.proves_to_be_export()?,
+        };
+
+        if is_in_doubt {
+            return Err(self.refusal(&format!(
+                "the key {} may be encoded: the HTTP API percent-encodes keys, but kv export does not. Choose with --keys percent-encoded or --keys literal",
+                printed(&record.key)
+            )));
         }
         Ok(())
+    }
+
+    /// Whether another line shows that the input is not from the HTTP API. In a file, the later lines count too.
+    fn proves_to_be_export(&mut self) -> Result<bool, Exit> {
+        if self.is_export || !self.can_rewind() {
+            return Ok(self.is_export);
+        }
+
+        let position =
+            self.reader.stream_position().map_err(|error| unreadable(&self.name, &error))?;
+        let number = self.number;
+        while !self.is_export && self.read_line()? {
+            self.is_export = parse(self.json()).is_ok_and(|line| line.key_origin.rules_out_http());
+        }
+        self.return_to(position, number)?;
+        Ok(self.is_export)
     }
 
     /// The settings of the cluster. Null for a user who may not read them, whose records only the node checks.
