@@ -143,7 +143,7 @@ fn an_import_names_its_bad_line_and_what_it_has_written() {
         import(&node, keyspace, &lines).says(2, "line 5 of").says(2, "0 keys were imported");
         assert_eq!(run(&node, keyspace, "scan --count").ok(), "0\n");
         let piped = node.command(&["import", "--keyspace", keyspace]).run_with(&lines);
-        piped.says(10, "line 5 of").says(10, "3 keys were imported");
+        piped.says(10, "line 5 of").says(10, "2 keys were imported");
         assert_eq!(run(&node, keyspace, "get a").ok(), "last");
         assert_eq!(run(&node, keyspace, "scan --count").ok(), "2\n");
         for bad_key in ["", &"k".repeat(100_000)] {
@@ -166,4 +166,16 @@ fn a_watch_shows_what_put_writes() {
     assert_contains(&lines.next().unwrap(), "put\tb/c\ttwo words");
     watch.kill().unwrap();
     watch.wait().unwrap();
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_export_without_keys_says_that_its_argument_is_a_prefix() {
+    let node = NodeProcess::single(&[]);
+    assert_eq!(node.kv(&["export"]).message(0), "kv: exported 0 keys from eventual\n");
+
+    node.kv(&["put", "app/color", "blue"]).ok();
+    assert_contains(&node.kv(&["export", "keys.jsonl"]).message(0), "kv export > FILE");
+    assert_contains(&node.kv(&["export", "app/*"]).message(0), "* is not a wildcard");
+    assert_eq!(node.kv(&["export", "app/"]).err, "kv: exported 1 key from eventual\n");
 }

@@ -5,6 +5,7 @@
 //! values, which deletes them.
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
@@ -66,9 +67,24 @@ pub(crate) fn export(args: &PrefixArgs) -> Result<(), Exit> {
         })?;
 
         bar.finish_and_clear();
-        tell(&format!("exported {} from {}", keys(bar.position()), args.keyspace.name()));
+        let count = bar.position();
+        let advice = if count == 0 { prefix_advice(&args.prefix) } else { String::new() };
+        tell(&format!("exported {} from {}{advice}", keys(count), args.keyspace.name()));
         Ok(())
     })
+}
+
+/// What to add to the message of an export that has found no key with its prefix.
+fn prefix_advice(prefix: &OsStr) -> String {
+    if prefix.is_empty() {
+        return String::new();
+    }
+
+    let advice = match wildcard_advice(prefix) {
+        "" => ". The argument is a prefix of keys; to write a file, run kv export > FILE",
+        advice => advice,
+    };
+    format!(", because no key begins with {prefix:?}{advice}")
 }
 
 /// Gives each key with a lease a lifetime: the time that the lease has left. An import creates no leases, so such a
