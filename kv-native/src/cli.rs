@@ -474,12 +474,13 @@ fn completions(shell: Shell) -> Result<(), Exit> {
 
 /// Runs `kv secret`.
 fn secret(file: Option<&Path>) -> Result<(), Exit> {
-    let (printed, created) = secure::create_secret(file).map_err(Exit::misuse)?;
     let Some(file) = file else {
+        let secret = secure::new_secret().map_err(Exit::misuse)?;
         files::make_output_private();
-        return report(&json!({ "secret": printed.trim() }), &printed);
+        return report(&json!({ "secret": secret.trim() }), &secret);
     };
 
+    let created = secure::create_secret(file).map_err(Exit::misuse)?;
     let file = file.display().to_string();
     let message = if created {
         format!(

@@ -72,6 +72,11 @@ impl OutputFile {
         }
     }
 
+    /// The content that a write would replace. A stream has none, and is not read.
+    pub(crate) fn present(&self) -> Result<String, Exit> {
+        if self.is_stream() { Ok(String::new()) } else { self.read() }
+    }
+
     /// Replaces the content, and makes it durable.
     pub(crate) fn write(&self, content: &[u8]) -> Result<(), Exit> {
         let written = if self.is_stream() {

@@ -25,7 +25,7 @@ use serde_json::json;
 use self::authority::Authority;
 use super::{Exit, Kind, files, report_done};
 use crate::server::config::check_name;
-use crate::server::secure::{create_secret, read_password};
+use crate::server::secure::{create_secret, read_password, read_secrets};
 use crate::text;
 
 const PORT: u16 = 7101;
@@ -259,14 +259,13 @@ fn open_secret(folder: &Path, name: &str, is_new: bool) -> io::Result<String> {
                 "{name} is missing, but the first host has a copy in /etc/kv"
             )));
         }
-        create_secret(Some(&path)).map_err(io::Error::other)?;
+        create_secret(&path).map_err(io::Error::other)?;
     }
 
     if name == PASSWORD_FILE {
         read_password(&path).map_err(io::Error::other)?;
     } else {
-        // The file exists, so this only checks it.
-        create_secret(Some(&path)).map_err(io::Error::other)?;
+        read_secrets(&path).map_err(io::Error::other)?;
     }
     text::read_lossy(&path)
 }

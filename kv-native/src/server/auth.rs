@@ -9,7 +9,7 @@ mod token;
 pub(crate) use expiring::ExpiringTokens;
 pub(crate) use kv_core::Identity;
 pub(crate) use password::{Password, password_matches};
-pub(crate) use token::{Lifetime, certified, seal, sign, unseal, user_of};
+pub(crate) use token::{Claims, Lifetime, certified, seal, sign, unseal, user_of};
 
 use kv_core::model::auth::Hidden;
 

@@ -27,7 +27,7 @@ pub(crate) use address_class::{is_internal_name, is_local_name};
 pub use admission::Admission;
 pub(crate) use certificate::ClientCertificate;
 pub(crate) use secret::{Key, KeyRing};
-pub(crate) use secret_file::{create as create_secret, read_password};
+pub(crate) use secret_file::{create as create_secret, new_secret, read_password, read_secrets};
 
 use std::io;
 use std::net::IpAddr;

@@ -76,6 +76,60 @@ fn a_command_replaces_only_a_file_of_its_own_kind() {
 
 #[test]
 #[ignore = "slow"]
+fn the_token_of_another_user_is_replaced_only_with_consent() {
+    let node = node_with_user();
+    let folder = tempfile::tempdir().unwrap();
+    let run =
+        |line: &str| command_in(folder.path(), &node, line).run_with("correct horse battery\n");
+    let token = || fs::read_to_string(folder.path().join("token")).unwrap();
+    run("auth user backend --role view").ok();
+    run("auth login ann own").ok();
+    run("auth login ann token").ok();
+
+    for (line, owner) in
+        [("auth token backend token --token-file own", "ann"), ("auth login ann token", "backend")]
+    {
+        let before = token();
+        run(line).says(2, &format!("has a token of {owner}")).says(2, "--yes");
+        assert_eq!(token(), before);
+
+        run(&format!("{line} --yes")).ok();
+        assert_ne!(token(), before);
+        run(line).quiet();
+    }
+
+    let expired_token_of_bob = "kv.Ym9i.1.AAAA";
+    fs::write(folder.path().join("token"), expired_token_of_bob).unwrap();
+    run("auth login ann token").quiet();
+    assert!(run("auth login ann /dev/stdout").quiet().starts_with("kv."));
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_secret_advises_another_name_for_an_unrelated_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("file");
+    let create = |content: &str, mode| {
+        fs::write(&path, content).unwrap();
+        fs::set_permissions(&path, Permissions::from_mode(mode)).unwrap();
+        let ran = command(&["secret"]).arg(&path).run();
+        assert_eq!(fs::read_to_string(&path).unwrap(), content);
+        ran
+    };
+
+    for content in [NOTES, "# A heading\n", "word\n"] {
+        for mode in [0o644, 0o600] {
+            create(content, mode).says(2, "Name a file that does not exist yet");
+        }
+    }
+
+    let secret = command(&["secret"]).run().ok();
+    create(&secret, 0o644).says(2, "chmod 600");
+    create(&format!("{secret}{NOTES}"), 0o600).says(2, "in line 2");
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_fresh_playground_deletes_nothing_that_it_has_not_written() {
     for name in ["n1/thesis.txt", "n2.log", "removed/photos/cat.txt"] {
         let folder = tempfile::tempdir().unwrap();

@@ -24,8 +24,9 @@ use crate::api::v1::bodies::auth::{
 use crate::cli::files::{FileKind, OutputFile, PRIVATE, make_output_private};
 use crate::cli::run_node::runtime;
 use crate::cli::table::Table;
-use crate::cli::{Exit, input, report, report_done, warn};
+use crate::cli::{Exit, ask_to_continue, input, report, report_done, tell, warn};
 use crate::client::with_secret;
+use crate::server::auth::Claims;
 use crate::server::config::LimitArgs;
 use crate::server::secure::KeyRing;
 
@@ -112,16 +113,18 @@ fn run(client: &CommandClient, addresses: &[Address], command: &AuthCommand) -> 
         }
         AuthCommand::RemoveUser { name } => remove("users", name),
         AuthCommand::RemoveRole { name } => remove("roles", name),
-        AuthCommand::Login { name, file } => save_token(file.as_deref(), || {
+        AuthCommand::Login { name, file, yes } => save_token(name, file.as_deref(), *yes, || {
             let password = ask_password(&format!("Password for {name}: "))?;
             let body = Credentials { user: name.clone(), password };
             Ok(client.fetch(&token_request("/v1/auth/login").json(&body))?)
         }),
-        AuthCommand::Token { name, days, file } => save_token(file.as_deref(), || {
-            // Despite the name of its option, `days` is a duration.
-            let body = TokenRequest { user: name.clone(), ttl_s: days.as_secs() };
-            Ok(client.fetch(&token_request("/v1/auth/tokens").json(&body))?)
-        }),
+        AuthCommand::Token { name, days, file, yes } => {
+            save_token(name, file.as_deref(), *yes, || {
+                // Despite the name of its option, `days` is a duration.
+                let body = TokenRequest { user: name.clone(), ttl_s: days.as_secs() };
+                Ok(client.fetch(&token_request("/v1/auth/tokens").json(&body))?)
+            })
+        }
         AuthCommand::Reset { name, secret_file } => reset(addresses, name, secret_file),
         AuthCommand::Enable => set_enabled(
             true,
@@ -160,9 +163,14 @@ fn reset(addresses: &[Address], name: &str, secret_file: &Path) -> Result<(), Ex
     Err(failure.expect("--addr has at least one address"))
 }
 
-/// Gets a token from `issue`. Prints it, or writes it to a file that only its owner can read.
+/// Gets a token of `user` from `issue`. Prints it, or writes it to a file that only its owner can read.
+///
+/// A service may depend on the token in that file. So one of another user is replaced only after a question, unless the
+/// command `is_preapproved`.
 fn save_token(
+    user: &str,
     path: Option<&Path>,
+    is_preapproved: bool,
     issue: impl FnOnce() -> Result<IssuedToken, Exit>,
 ) -> Result<(), Exit> {
     let Some(path) = path else {
@@ -172,16 +180,21 @@ fn save_token(
     };
 
     let file = OutputFile::check(path, &TOKEN)?;
+    if let Some(present) = Claims::of(&file.present()?)
+        && present.user != user
+        && !present.has_expired()
+    {
+        tell(&format!("{} has a token of {}, and not of {user}", path.display(), present.user));
+        ask_to_continue("Replace it?", is_preapproved)?;
+    }
+
     let issued = issue()?;
     file.write(format!("{}\n", issued.token).as_bytes())?;
     report(&json!({ "file": path.to_string_lossy(), "expires_in_s": issued.expires_in_s }), "")
 }
 
-/// Whether a text has the form `kv.NAME.EXPIRY.SIGNATURE`.
 fn is_token(text: &str) -> bool {
-    let parts: Vec<&str> = text.split('.').collect();
-    let has_parts = matches!(parts[..], ["kv", _, expiry, _] if expiry.parse::<u64>().is_ok());
-    has_parts && !text.contains(char::is_whitespace)
+    Claims::of(text).is_some() && !text.contains(char::is_whitespace)
 }
 
 /// The grants for keys given as `KEYSPACE/PREFIX`. A prefix that is in both lists gets one grant with both rights.

@@ -116,6 +116,9 @@ pub(crate) enum AuthCommand {
         name: String,
         /// File for the token; if omitted, the token is printed
         file: Option<PathBuf>,
+        /// Replace another user's token in the file without asking
+        #[arg(long)]
+        yes: bool,
     },
     /// Create a token for a service; requires an administrator's token
     Token {
@@ -126,6 +129,9 @@ pub(crate) enum AuthCommand {
         /// Number of days until the token expires, or a duration such as 12h
         #[arg(long, default_value = "90", value_parser = |text: &str| units::duration_between("1s", "3650d", "d", text))]
         days: Duration,
+        /// Replace another user's token in the file without asking
+        #[arg(long)]
+        yes: bool,
     },
     /// Give an administrator a new password, with the cluster secret instead of a token
     ///

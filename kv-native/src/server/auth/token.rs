@@ -106,17 +106,35 @@ pub(crate) fn user_of(token: &str, auth: &Auth) -> Result<Identity, &'static str
     Ok(identity)
 }
 
+/// What a token says about itself. Only its signature shows whether that is true.
+pub(crate) struct Claims {
+    pub(crate) user: String,
+    /// In seconds since 1970.
+    expires: u64,
+}
+
+impl Claims {
+    /// `None` if the text does not have the form of a token.
+    pub(crate) fn of(token: &str) -> Option<Self> {
+        let (signed, _signature) = token.rsplit_once('.')?;
+        let (name, expiry) = signed.strip_prefix("kv.")?.split_once('.')?;
+        let user = String::from_utf8(URL_SAFE_NO_PAD.decode(name).ok()?).ok()?;
+        Some(Self { user, expires: expiry.parse().ok()? })
+    }
+
+    pub(crate) fn has_expired(&self) -> bool {
+        self.expires < now_in_seconds()
+    }
+}
+
 /// Parses a token and checks its signature, but not whether it has expired.
 fn verify(token: &str, auth: &Auth) -> Option<Identity> {
+    let Claims { user: name, expires } = Claims::of(token)?;
     let (signed, signature) = token.rsplit_once('.')?;
-    let (name, expiry) = signed.strip_prefix("kv.")?.split_once('.')?;
-    let name = String::from_utf8(URL_SAFE_NO_PAD.decode(name).ok()?).ok()?;
     let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
 
     let user = auth.users.get(&name)?;
     hmac::verify(&token_key(user), signed.as_bytes(), &signature).ok()?;
-
-    let expires = expiry.parse().ok()?;
     Some(identity(name.into(), user, expires))
 }
 

@@ -34,7 +34,7 @@ const FORBIDDEN_MODE: u32 = 0o037;
 const OWNER_ONLY_MODE: u32 = 0o600;
 
 /// Reads the secrets in a file, in their order.
-pub(super) fn read_secrets(path: &Path) -> Result<Vec<String>, String> {
+pub(crate) fn read_secrets(path: &Path) -> Result<Vec<String>, String> {
     let text = read_checked(path, "secret", text::read_lossy)?;
     parse_secrets(&text).map_err(|problem| format!("the secret file {} {problem}", path.display()))
 }
@@ -151,13 +151,14 @@ fn check_secret(line: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Creates a secret for `kv secret`. Returns the text to print, and whether a file was created.
-///
-/// Without a path, the text is the secret. With one, the text is empty, and the secret goes into a file that only its
-/// owner can read. If that file exists, it is only checked.
-pub(crate) fn create(path: Option<&Path>) -> Result<(String, bool), String> {
-    let secret = URL_SAFE_NO_PAD.encode(new_key()?.0) + "\n";
-    let Some(path) = path else { return Ok((secret, false)) };
+/// A new secret, as a line of text.
+pub(crate) fn new_secret() -> Result<String, String> {
+    Ok(URL_SAFE_NO_PAD.encode(new_key()?.0) + "\n")
+}
+
+/// Writes a new secret to a file that only its owner can read, and returns true. If the file exists, only checks it.
+pub(crate) fn create(path: &Path) -> Result<bool, String> {
+    let secret = new_secret()?;
 
     // Several processes may try this at once. Each writes a complete draft, and then links it to the real name. Unlike
     // a rename, a link fails if that name exists, so the first process wins, and nobody sees half a file.
@@ -167,12 +168,27 @@ pub(crate) fn create(path: Option<&Path>) -> Result<(String, bool), String> {
     drop(fs::remove_file(&draft));
 
     match written {
-        Ok(()) => Ok((String::new(), true)),
-        Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-            read_secrets(path)?;
-            Ok((String::new(), false))
+        Ok(()) => Ok(true),
+        Err(error) if error.kind() != ErrorKind::AlreadyExists => {
+            Err(format!("cannot write the secret file {}: {error}", path.display()))
         }
-        Err(error) => Err(format!("cannot write the secret file {}: {error}", path.display())),
+        // The advice for a faulty secret file would make the user change or remove this one.
+        Err(_) if is_unrelated(path) => Err(format!(
+            "{} exists, but contains no secret; nothing was changed. Name a file that does not exist yet",
+            path.display()
+        )),
+        Err(_) => read_secrets(path).map(|_| false),
+    }
+}
+
+/// Whether a path is known to have no secret in any line.
+fn is_unrelated(path: &Path) -> bool {
+    if !path.is_file() {
+        return true;
+    }
+    match text::read_lossy(path) {
+        Ok(text) => text.lines().all(|line| check_secret(line.trim()).is_err()),
+        Err(error) => error.kind() == ErrorKind::FileTooLarge,
     }
 }
 
@@ -289,13 +305,13 @@ mod tests {
     fn a_secret_file_is_created_once_and_readable_only_by_its_owner() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("secret");
-        assert_eq!(create(Some(&path)), Ok((String::new(), true)));
+        assert_eq!(create(&path), Ok(true));
         let first = fs::read_to_string(&path).unwrap();
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
-        assert_eq!(create(Some(&path)), Ok((String::new(), false)));
+        assert_eq!(create(&path), Ok(false));
         assert_eq!(fs::read_to_string(&path).unwrap(), first);
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1, "the draft is removed");
         assert_eq!(read_secrets(&path).unwrap().len(), 1);
-        assert_ne!(create(None).unwrap().0, first);
+        assert_ne!(new_secret().unwrap(), first);
     }
 }
