@@ -57,8 +57,7 @@ pub(crate) struct Servers {
     /// Sorted by their normalized addresses.
     pub(crate) listed: Vec<Address>,
     pub(crate) drained: Vec<Address>,
-    /// The normalized addresses of the standalone servers whose keys are given up.
-    pub(crate) abandoned: Vec<String>,
+    pub(crate) abandoned: Vec<Address>,
     pub(crate) channels: Channels,
 }
 
@@ -90,6 +89,13 @@ pub(crate) fn start(
         |address: &Address| Arc::new(Server::new(address.to_string(), channels.to_listed(address)));
     let servers = listed.iter().map(server_at).collect();
     let drained = drained.iter().map(server_at).collect();
+    // The address of a lost server needs no scheme, so it is asked in the same way as the listed ones.
+    let lost_server_at = |address: &Address| {
+        let address = address.to_string();
+        let channel = channels.to_member(&address);
+        Arc::new(Server::new(address, channel))
+    };
+    let abandoned = abandoned.iter().map(lost_server_at).collect();
 
     let message = "no server has answered yet; nothing was changed. Try again shortly";
     let no_answer_yet = Failure::new(Code::NodeUnreachable, message);
@@ -141,8 +147,8 @@ struct Proxy {
     servers: Vec<Arc<Server>>,
     /// The standalone servers whose keys are to move to those.
     drained: Vec<Arc<Server>>,
-    /// See [`Servers::abandoned`].
-    abandoned: Vec<String>,
+    /// The standalone servers whose keys are given up.
+    abandoned: Vec<Arc<Server>>,
     channels: Channels,
     placement: watch::Sender<Arc<Placement>>,
     connections: Arc<Connections>,

@@ -117,7 +117,7 @@ fn servers_of(args: &ProxyArgs, own: &Address) -> Result<Servers, Exit> {
     Ok(Servers {
         listed,
         drained: drained.into_values().collect(),
-        abandoned: abandoned.into_keys().collect(),
+        abandoned: abandoned.into_values().collect(),
         channels: channels.ok_or_else(|| unusable("it contains no PEM certificate".into()))?,
     })
 }

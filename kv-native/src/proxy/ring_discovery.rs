@@ -80,7 +80,7 @@ impl Proxy {
     }
 
     /// Asks one server for its ring.
-    async fn ring_of(&self, server: Arc<Server>) -> Result<RingAnswer, Failure> {
+    pub(super) async fn ring_of(&self, server: Arc<Server>) -> Result<RingAnswer, Failure> {
         let reservation = Reservation::own(&self.connections.limits);
         let call = server.call(Method::GET, "/v1/ring", &self.headers, Bytes::new(), &reservation);
         // The first `?` is for the timeout, and the second for a failure of the call.

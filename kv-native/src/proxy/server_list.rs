@@ -61,8 +61,8 @@ pub(super) struct Sighting {
 pub(super) struct Survey<'a> {
     /// The listed servers, sorted by address, and the drained ones.
     pub(super) sightings: &'a [Sighting],
-    /// The normalized addresses of `--abandon`.
-    pub(super) to_abandon: &'a [String],
+    /// The servers of `--abandon`. Those that have answered have a `cluster`.
+    pub(super) to_abandon: &'a [Entry],
     /// Whether the proxy has yet to put its list in force. Afterwards it yields, so that two proxies never take turns.
     pub(super) is_starting: bool,
 }
@@ -127,6 +127,11 @@ impl Entry {
 /// Decides what the proxy does after a survey.
 pub(super) fn next_step(survey: &Survey<'_>) -> Step {
     let latest = survey.latest();
+    if let Some(Entry { address, .. }) = survey.abandoned_but_running(latest) {
+        return Step::Refuse(format!(
+            "{address} still runs, and --abandon would give up its keys. Keep them with --drain {address}, or stop that server first"
+        ));
+    }
     if latest.is_none() && survey.sightings.len() == 1 {
         return Step::Serve { list: None, obstacle: None };
     }
@@ -213,6 +218,17 @@ impl Survey<'_> {
         candidates.max_by_key(|(rank, _)| *rank).map(|(_, list)| list)
     }
 
+    /// A server of `--abandon` that answers, and may have keys that count. One that was abandoned or emptied has none.
+    fn abandoned_but_running(&self, latest: Option<&ServerList>) -> Option<&Entry> {
+        let may_have_keys = |server: &Entry| {
+            latest.is_none_or(|list| {
+                list.is_missing(server)
+                    || list.holders().any(|holder| holder.cluster == server.cluster)
+            })
+        };
+        self.to_abandon.iter().find(|server| server.cluster.is_some() && may_have_keys(server))
+    }
+
     /// Whether one of the servers in a list has gone on to a later one. That change has dealt with all the others.
     fn is_outdated(&self, list: &ServerList) -> bool {
         self.sightings.iter().any(|sighting| {
@@ -273,7 +289,7 @@ impl Survey<'_> {
             }
 
             let address = &holder.address;
-            if self.to_abandon.contains(address) {
+            if self.to_abandon.iter().any(|entry| entry.address == *address) {
                 abandoned.extend(holder.cluster.clone());
             } else if self.sightings.iter().any(|sighting| sighting.entry.address == *address) {
                 return Err(down(holder));
@@ -321,17 +337,18 @@ mod tests {
             let names = || run.listed.chars().chain(run.drained.chars());
             let is_up = |name: &char| !run.down.contains(*name);
             loop {
+                let entry = |name: char| Entry {
+                    address: name.into(),
+                    cluster: is_up(&name).then(|| name.into()),
+                };
                 let sighting = |name: char| Sighting {
-                    entry: Entry {
-                        address: name.into(),
-                        cluster: is_up(&name).then(|| name.into()),
-                    },
+                    entry: entry(name),
                     is_drained: run.drained.contains(name),
                     list: self.0.get(&name).filter(|_| is_up(&name)).cloned(),
                 };
                 let survey = Survey {
                     sightings: &Vec::from_iter(names().map(sighting)),
-                    to_abandon: &Vec::from_iter(run.abandoned.chars().map(String::from)),
+                    to_abandon: &Vec::from_iter(run.abandoned.chars().map(entry)),
                     is_starting: !run.has_served,
                 };
                 let list = match next_step(&survey) {
@@ -380,7 +397,11 @@ mod tests {
         assert_eq!(servers.serve(Run { down: "c", ..draining }), list);
         assert!(matches!(servers.run(Run { has_served: true, ..listing("abc") }), Step::Wait(_)));
 
-        servers.serve(Run { abandoned: "b", ..listing("ac") });
+        let abandoning = Run { abandoned: "b", ..listing("ac") };
+        assert!(matches!(servers.run(abandoning), Step::Refuse(_)));
+        assert!(matches!(Servers::default().run(abandoning), Step::Refuse(_)));
+        let list = servers.serve(Run { down: "b", ..abandoning });
+        assert_eq!(servers.serve(abandoning), list, "the option may stay");
         assert!(matches!(servers.run(listing("abc")), Step::Refuse(_)));
     }
 

@@ -52,11 +52,12 @@ impl<'a> Standalone<'a> {
 
     /// Publishes the placement for the servers that have sent these rings, after moving their keys if necessary.
     pub(super) async fn follow(&mut self, rings: &[RingAnswer]) -> Result<(), Refusal> {
+        let to_abandon = join_all(self.proxy.abandoned.iter().map(|one| self.look_for(one))).await;
         for _ in 0..STEPS_MAX {
             let Some(readings) = self.read_lists(rings).await else { return Ok(()) };
             let survey = Survey {
                 sightings: &self.sightings(&readings),
-                to_abandon: &self.proxy.abandoned,
+                to_abandon: &to_abandon,
                 is_starting: self.is_starting,
             };
 
@@ -95,6 +96,17 @@ impl<'a> Standalone<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Finds out whether a server of `--abandon` runs. Only a proxy that is starting can still refuse the option.
+    async fn look_for(&self, server: &Arc<Server>) -> Entry {
+        let mut entry = Entry { address: normalized(&server.address), cluster: None };
+        if self.is_starting
+            && let Ok(answer) = self.proxy.ring_of(Arc::clone(server)).await
+        {
+            entry.cluster = answer.ring.cluster;
+        }
+        entry
     }
 
     /// Reads the list on each server that forms a cluster alone. `None` if none of them answers.

@@ -99,6 +99,19 @@ fn several_proxies_move_keys_at_once_with_their_siblings_and_lifetimes() {
 
 #[test]
 #[ignore = "slow"]
+fn a_server_that_still_runs_is_not_abandoned() {
+    let cluster = Cluster::start_separately(2);
+    let keys = keys(30);
+    set(&proxy(&cluster, &[0, 1]), &keys, "old").expect(200);
+
+    let mut abandoning = proxy_with(&cluster, &[0], Some(("--abandon", 1)));
+    assert_eq!(abandoning.start().wait_exit().code(), Some(2));
+    abandoning.wait_for_log("still runs");
+    assert_all(&proxy(&cluster, &[0, 1]), &keys, "old");
+}
+
+#[test]
+#[ignore = "slow"]
 fn an_abandoned_server_never_returns_with_its_values() {
     let mut cluster = Cluster::start_separately(3);
     let keys = keys(30);
@@ -119,6 +132,8 @@ fn an_abandoned_server_never_returns_with_its_values() {
     let mut two = proxy_with(&cluster, &[0, 1], Some(("--abandon", 2)));
     set(two.start().wait_healthy(), &keys, "new").expect(200);
     cluster.nodes[2].start().wait_healthy();
+    two.kill();
+    assert_all(two.start().wait_healthy(), &keys, "new");
     proxy_with(&cluster, &[0, 1, 2], None).fails_to_start().says(2, "was abandoned");
 
     cluster.nodes[2].kill();
