@@ -74,13 +74,21 @@ impl Opening {
         if self.restore.is_some() && *first != self.boot.name { Some(first.clone()) } else { None }
     }
 
-    /// Prepares the folder, decides whether the node may found a cluster, and opens the node.
-    pub(super) fn open(mut self, clock: &SystemClock) -> Result<(Node, FileDisk), Exit> {
+    /// Prepares the folder, decides whether the node may found a cluster, and opens the node. Calls `on_restore`
+    /// first if a restore is still to be done.
+    pub(super) fn open(
+        mut self,
+        clock: &SystemClock,
+        on_restore: impl FnOnce(),
+    ) -> Result<(Node, FileDisk), Exit> {
         let mut disk = self.open_folder()?;
         outdated_restart::renew_if_announced(&self.data, &mut disk)?;
 
         let other_restorer = self.restorer();
         let pending_restore = self.take_pending_restore(&disk);
+        if pending_restore.is_some() {
+            on_restore();
+        }
         if other_restorer.is_none()
             && let Some(restore) = &pending_restore
         {

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use futures_util::future::{OptionFuture, join, join_all};
+use futures_util::future::{join, join_all};
 use kv_core::AccessRules;
 use kv_core::io::Boot;
 use kv_core::model::auth::Hidden;
@@ -32,7 +32,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tracing::{error, info, warn};
 
 use super::open_node::Opening;
@@ -162,11 +162,8 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     let connections = Connections::new(Arc::clone(&limits));
     let restorer = opening.restorer();
 
-    // Only a restore takes so long that clients need an answer meanwhile, and that a signal must interrupt it.
-    // Without `--restore`, `refusing` is dropped and never runs.
     let refusing = refuse_during_restore(&listeners, &connections, &security, &mut stop);
-    let stop_of_restore = args.restore.is_some().then_some(refusing);
-    let (node, disk) = open_unless_stopped(move || opening.open(&clock), stop_of_restore).await?;
+    let (node, disk) = open_unless_stopped(opening, clock, refusing).await?;
     // Unless the user has chosen a name, the node keeps the one in its data folder.
     setup.name.clone_from(&node.hello().name);
 
@@ -321,16 +318,27 @@ async fn refuse_during_restore(
     }
 }
 
-/// Runs `open` on another thread, and fails if `stop` completes first. An interrupted restore can be repeated.
+/// Opens the node on another thread. If that includes a restore, runs `until_stopped` meanwhile, and fails if that
+/// completes first. An interrupted restore can be repeated.
 async fn open_unless_stopped(
-    open: impl FnOnce() -> Result<(Node, FileDisk), Exit> + Send + 'static,
-    stop: Option<impl Future<Output = ()>>,
+    opening: Opening,
+    clock: SystemClock,
+    until_stopped: impl Future<Output = ()>,
 ) -> Result<(Node, FileDisk), Exit> {
+    // Only a restore takes so long that clients need an answer meanwhile, and that a signal must interrupt it.
+    let restore_begins = Arc::new(Notify::new());
+    let announcer = Arc::clone(&restore_begins);
+    let open = move || opening.open(&clock, || announcer.notify_one());
+    let stopped_during_restore = async {
+        restore_begins.notified().await;
+        until_stopped.await;
+    };
+
     let panicked =
         |_| Exit::failed("internal error: the node panicked while it started (see above)");
     tokio::select! {
         opened = tokio::task::spawn_blocking(open) => opened.map_err(panicked)?,
-        Some(()) = OptionFuture::from(stop) => {
+        () = stopped_during_restore => {
             Err(Exit::failed("stopped before the backup was restored; start the node with --restore again"))
         }
     }

@@ -1,11 +1,13 @@
 //! Scheduled backups, and the restore of a cluster.
 
 use std::fs;
+use std::net::TcpStream;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
+use std::time::Instant;
 
-use kv_tests::{Cluster, Events, Execute, NodeProcess, Ran, eventually};
+use kv_tests::{Cluster, Events, Execute, NodeProcess, Ran, TIMEOUT, eventually};
 use serde_json::json;
 
 use super::{Section, fill, has_keys, start_empty};
@@ -134,6 +136,29 @@ fn a_restore_waits_for_listed_nodes_that_may_still_have_their_data() {
     second.start();
     assert_eq!(first.wait_exit().code(), Some(2));
     first.wait_for_log("a restore would split");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_node_whose_restore_is_done_does_not_say_that_it_restores() {
+    let source = NodeProcess::single(&[]);
+    let backup = source.folder().join("backup").display().to_string();
+    source.kv(&["backup", &backup]).ok();
+    let mut node = NodeProcess::new(source.folder(), "restored", &["--restore", &backup]);
+    node.start().wait_ready();
+
+    // The request leaves as soon as the port is open, which is before the folder is.
+    for _ in 0..3 {
+        node.kill();
+        node.start();
+        let deadline = Instant::now() + TIMEOUT;
+        while TcpStream::connect(&node.address).is_err() {
+            assert!(Instant::now() < deadline, "{}", node.log_tail());
+        }
+        let answer = node.get("/ready").text();
+        assert!(!answer.contains("restoring"), "{answer}");
+    }
+    node.wait_for_log("--restore has no effect");
 }
 
 /// Starts the stopped nodes of a list with `--restore`, which they refuse until their folders are empty.
