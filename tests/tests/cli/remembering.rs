@@ -233,6 +233,8 @@ fn a_lock_has_one_holder_even_if_the_addresses_are_of_two_clusters() {
     cluster.nodes[1].kill();
     late.run(&both, LOCK).quiet();
     cluster.nodes[0].kill();
+    // Either node could return between the question for its cluster and the write.
+    early.run(&both, LOCK).says(2, "different clusters");
     cluster.nodes[1].start().wait_healthy();
     for user in [&early, &late] {
         user.run(&both, LOCK).says(2, "is silent, and was last in cluster");

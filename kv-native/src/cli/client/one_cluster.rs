@@ -60,13 +60,15 @@ pub(super) fn find(access: &Access, addresses: &[Address]) -> Result<Option<Know
     let Knowledge { sightings: present, held_to } =
         ask_serving(access, addresses, &earlier.sightings)?;
     let Some(id) = present.values().next() else {
-        // The command may still reach a node later, which must then be of the earlier cluster.
+        // The command may still reach a node later, which must then be of the earlier cluster, if that was only one.
+        if is_divided(&earlier.sightings) {
+            return Err(refusal(&earlier.sightings, &present));
+        }
         return Ok(earlier.held_to.map(|id| KnownCluster { id, nodes: Vec::new() }));
     };
 
     let has_answered = |address: &&Address| present.contains_key(&address.to_string());
     let nodes: Vec<Address> = addresses.iter().filter(has_answered).cloned().collect();
-    let is_divided = |sightings: &Sightings| sightings.values().any(|cluster| cluster != id);
 
     let mut sightings = updated(&earlier.sightings, &present);
     if is_divided(&sightings) && !is_divided(&present) {
@@ -105,7 +107,7 @@ fn ask_serving(
     earlier: &Sightings,
 ) -> Result<Knowledge, Exit> {
     let present = ask_all(access, addresses, earlier)?;
-    if BTreeSet::from_iter(present.sightings.values()).len() < 2 {
+    if !is_divided(&present.sightings) {
         return Ok(present);
     }
 
@@ -158,6 +160,10 @@ fn ask_all(access: &Access, addresses: &[Address], earlier: &Sightings) -> Resul
         }
     }
     Ok(present)
+}
+
+fn is_divided(sightings: &Sightings) -> bool {
+    BTreeSet::from_iter(sightings.values()).len() > 1
 }
 
 /// The present sightings, and those earlier ones that still count. A cluster has ended if one of its addresses names
