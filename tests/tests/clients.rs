@@ -129,6 +129,15 @@ fn proxy_variables_are_ignored() {
 
 #[test]
 #[ignore = "needs Python"]
+fn python_takes_an_empty_token_file_for_a_mistake() {
+    let empty = tempfile::NamedTempFile::new().unwrap();
+    let mut python = python_with_client();
+    python.args(["-c", "import kv_client; kv_client.Client.from_env()"]);
+    python.env("KV_TOKEN_FILE", empty.path()).run().says(1, "is empty; nothing was sent");
+}
+
+#[test]
+#[ignore = "needs Python"]
 fn the_wheel_works_in_an_empty_environment() {
     let node = NodeProcess::single(&[]);
     let run = |line: &str, last: &str| {

@@ -52,12 +52,13 @@ class Client:
         if addresses is None:
             addresses = os.environ.get("KV_ADDR") or "127.0.0.1:7101"
         token_file = os.environ.get("KV_TOKEN_FILE")
-        return cls(
-            addresses,
-            token=_read(token_file, "KV_TOKEN_FILE") if token_file else None,
-            ca_file=os.environ.get("KV_CA_FILE"),
-            timeout=timeout,
-        )
+        token = _read(token_file, "KV_TOKEN_FILE").strip() if token_file else None
+
+        # A cluster that requires no token would give the client all rights, instead of those of the token.
+        if token == "":
+            advice = "Save a token with kv auth login NAME FILE"
+            raise Invalid(f"{token_file} is empty; nothing was sent. {advice}", "usage")
+        return cls(addresses, token=token, ca_file=os.environ.get("KV_CA_FILE"), timeout=timeout)
 
     def eventual(self) -> Eventual:
         """The keyspace that stays available, and keeps concurrent writes as siblings."""
