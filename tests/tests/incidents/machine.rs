@@ -11,7 +11,7 @@ pub(super) fn cluster() -> Cluster {
     start(Cluster::listed(3, str::to_owned))
 }
 
-/// Like [`cluster`], for three nodes with their own arguments.
+/// Like [`cluster`], for any nodes with their own arguments.
 pub(crate) fn start(mut cluster: Cluster) -> Cluster {
     let library = cluster.folder.path().join("machine.so");
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/incidents/machine.c");
@@ -24,7 +24,7 @@ pub(crate) fn start(mut cluster: Cluster) -> Cluster {
         node.set("FAULTS", faults(node).to_str().unwrap());
         node.start();
     }
-    cluster.wait_settled(3);
+    cluster.wait_settled(cluster.nodes.len());
     cluster.nodes.iter().for_each(NodeProcess::wait_ready);
     cluster
 }

@@ -41,6 +41,25 @@ fn one_wrong_clock_ends_no_lifetime_and_is_reported() {
 
 #[test]
 #[ignore = "slow"]
+fn a_jump_of_the_only_clock_ends_no_lifetime() {
+    let cluster = machine::start(Cluster::listed(1, str::to_owned));
+    let node = &cluster.nodes[0];
+    let paths = ["/v1/eventual/keys/k", "/v1/strong/keys/k"];
+    for path in paths {
+        node.store(&format!("{path}?ttl_ms=1800000"), b"v");
+    }
+
+    machine::begin(node, "clock-ahead");
+    // The end of this value shows that the node judges lifetimes again after the jump.
+    node.store("/v1/eventual/keys/brief?ttl_ms=2000", b"v");
+    eventually("the brief value ends", || node.get("/v1/eventual/keys/brief").is(404));
+    for path in paths {
+        node.get(path).expect(200);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_lifetime_ends_although_leaders_fail_again_and_again() {
     let mut cluster = Cluster::start(3);
     let path = "/v1/strong/keys/k";
