@@ -33,7 +33,7 @@ use kv_core::node::NodeView;
 
 use super::{DEFAULT_TIMEOUT, Error, Service};
 pub(crate) use parts::Parts;
-pub(crate) use range::{BegunRange, CountCache, DeferredRecords};
+pub(crate) use range::{BegunRange, CountCache, DeferredRecords, RangeRead};
 pub(crate) use scan::Scan;
 
 /// The most shards that one call asks at once.

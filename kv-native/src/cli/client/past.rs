@@ -50,12 +50,8 @@ impl Past {
         request: &Request,
         call: impl Fn(&Request) -> Result<Response>,
     ) -> Result<Response> {
-        if keyspace != KeyspaceName::Causal {
-            return call(request);
-        }
-
-        let loaded = self.load(&call)?;
-        let sent = lock(&loaded.contexts).clone();
+        let Some(loaded) = self.load(keyspace, &call)? else { return call(request) };
+        let sent = loaded.contexts();
         let result = call_after(&sent, request, call);
 
         // A read that finds no value has a context, too.
@@ -73,11 +69,7 @@ impl Past {
         request: &Request,
         call: impl Fn(&Request) -> Result<Response>,
     ) -> Result<Response> {
-        if keyspace != KeyspaceName::Causal {
-            return call(request);
-        }
-
-        let contexts = lock(&self.load(&call)?.contexts).clone();
+        let contexts = self.load(keyspace, &call)?.map(Loaded::contexts).unwrap_or_default();
         call_after(&contexts, request, call)
     }
 
@@ -92,9 +84,17 @@ impl Past {
         }
     }
 
-    fn load(&self, call: impl Fn(&Request) -> Result<Response>) -> Result<&Loaded> {
+    /// The past in a keyspace. Only `causal` has one.
+    fn load(
+        &self,
+        keyspace: KeyspaceName,
+        call: impl Fn(&Request) -> Result<Response>,
+    ) -> Result<Option<&Loaded>> {
+        if keyspace != KeyspaceName::Causal {
+            return Ok(None);
+        }
         if let Some(loaded) = self.loaded.get() {
-            return Ok(loaded);
+            return Ok(Some(loaded));
         }
 
         let cluster = match &self.cluster {
@@ -104,11 +104,15 @@ impl Past {
         };
         let file = StateFile::of("causal", &cluster);
         let contexts = Mutex::new(contexts_in(&file.read()));
-        Ok(self.loaded.get_or_init(|| Loaded { file, contexts, warning: Once::new() }))
+        Ok(Some(self.loaded.get_or_init(|| Loaded { file, contexts, warning: Once::new() })))
     }
 }
 
 impl Loaded {
+    fn contexts(&self) -> Vec<String> {
+        lock(&self.contexts).clone()
+    }
+
     /// Puts the context of a response in the place of those that its request has sent.
     fn replace(&self, sent: &[String], received: &str) {
         if sent == [received] {

@@ -3,7 +3,6 @@
 //! The command takes and prints the JSON of the API, except for keys. The API percent-encodes them. Here they stand as
 //! they are, as in every other command, and bytes that are not text go into a field such as `key_base64`.
 
-use std::fs::File;
 use std::io;
 use std::path::Path;
 
@@ -30,7 +29,7 @@ pub(crate) fn txn(target: &TargetArgs, file: &Path) -> Result<(), Exit> {
     let read = if is_piped {
         input::read_text(io::stdin(), TRANSACTION_BYTES_MAX)
     } else {
-        File::open(file).and_then(|file| input::read_text(file, TRANSACTION_BYTES_MAX))
+        input::read_text_file(file, TRANSACTION_BYTES_MAX)
     };
     let body = read.and_then(|json| with_encoded_keys(&json)).map_err(|error| {
         Exit::misuse(format!(

@@ -61,6 +61,15 @@ struct RestOfRange {
 /// Computes the size of a record in an answer, in bytes.
 pub(crate) type Measure = fn((Bytes, Record)) -> u64;
 
+/// What [`Strong::begin_range`] reads, and how.
+#[derive(Clone, Copy)]
+pub(crate) struct RangeRead<'a> {
+    pub(crate) shard: ShardId,
+    pub(crate) range: &'a Range,
+    pub(crate) freshness: Freshness,
+    pub(crate) timeout: Option<Micros>,
+}
+
 /// The result of [`Strong::begin_range`].
 pub(crate) struct BegunRange {
     /// The count and the records of the whole range. The records are missing if `deferred` is set.
@@ -91,7 +100,8 @@ impl Strong<'_> {
         timeout: Option<Micros>,
     ) -> Result<(Listing, Revision), Error> {
         let no_measure = None;
-        let begun = self.begin_range(shard, range, freshness, timeout, no_measure).await?;
+        let begun =
+            self.begin_range(RangeRead { shard, range, freshness, timeout }, no_measure).await?;
         Ok((begun.listing, begun.current))
     }
 
@@ -100,14 +110,11 @@ impl Strong<'_> {
     /// again.
     pub(crate) async fn begin_range(
         self,
-        shard: ShardId,
-        range: &Range,
-        freshness: Freshness,
-        timeout: Option<Micros>,
+        read: RangeRead<'_>,
         measure: Option<Measure>,
     ) -> Result<BegunRange, Error> {
-        let collect = || self.collect_parts(shard, range, freshness, timeout, measure);
-        let is_single_part = range.keys.only_key().is_some();
+        let collect = || self.collect_parts(read, measure);
+        let is_single_part = read.range.keys.only_key().is_some();
         if is_single_part {
             return collect().await;
         }
@@ -117,12 +124,11 @@ impl Strong<'_> {
     /// Reads all parts of a range once.
     async fn collect_parts(
         self,
-        shard: ShardId,
-        range: &Range,
-        freshness: Freshness,
-        timeout: Option<Micros>,
+        read: RangeRead<'_>,
         measure: Option<Measure>,
     ) -> Result<BegunRange, Error> {
+        let RangeRead { shard, range, freshness, timeout } = read;
+        let parts_of = |range| Parts::new(shard, range, freshness, timeout);
         let counts = &self.service.shared.counts;
         let reservation = self.service.reservation();
         let reserved_before = reservation.bytes();
@@ -134,7 +140,7 @@ impl Strong<'_> {
             counts.get(&RestOfRange { shard, revision, keys: range.keys.clone() })
         });
         let first = Range { counts: range.counts && known_count.is_none(), ..range.clone() };
-        let mut parts = Parts::new(shard, first, freshness, timeout);
+        let mut parts = parts_of(first);
 
         let mut collected = Listing::default();
         let mut revision_at_start = None;
@@ -155,12 +161,7 @@ impl Strong<'_> {
                 if must_defer {
                     let revision = range.revision.or(Some(began_at));
                     let whole_range = Range { revision, counts: false, ..range.clone() };
-                    deferred = Some(DeferredRecords::new(Parts::new(
-                        shard,
-                        whole_range,
-                        freshness,
-                        timeout,
-                    )));
+                    deferred = Some(DeferredRecords::new(parts_of(whole_range)));
                 }
                 if let Some(deferred) = &mut deferred {
                     deferred.measure_and_drop(std::mem::take(&mut collected.records), measure);

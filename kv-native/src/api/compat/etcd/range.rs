@@ -29,7 +29,7 @@ use super::proto::{
     DeleteRangeRequest, DeleteRangeResponse, KeyValue, RangeRequest, RangeResponse,
 };
 use super::transport::until_stop;
-use crate::service::strong::{BegunRange, DeferredRecords, Strong};
+use crate::service::strong::{BegunRange, DeferredRecords, RangeRead, Strong};
 use crate::service::{DEFAULT_TIMEOUT, Error, NO_SESSION};
 
 /// The number of the protobuf field that lists the records. The number matters only for the size of a record's tag,
@@ -41,8 +41,10 @@ pub(super) async fn read(client: Client, request: RangeRequest) -> Answer<RangeR
     let range = range_of(request)?;
     let strong = client.strong()?;
 
-    let begin =
-        |freshness, timeout| strong.begin_range(SHARD, &range, freshness, timeout, Some(measure));
+    let begin = |freshness, timeout| {
+        let read = RangeRead { shard: SHARD, range: &range, freshness, timeout };
+        strong.begin_range(read, Some(measure))
+    };
     let begun = if is_serializable {
         client.read_serializable(begin).await
     } else {
@@ -87,8 +89,13 @@ async fn delete_and_list(client: &Client, keys: KeyRange) -> Answer<DeleteRangeR
     }
 
     let before = Range { revision: Some(revision.previous()), ..Range::of(keys) };
-    let begun =
-        strong.begin_range(SHARD, &before, Freshness::Linearizable, DEFAULT_TIMEOUT, Some(measure));
+    let read = RangeRead {
+        shard: SHARD,
+        range: &before,
+        freshness: Freshness::Linearizable,
+        timeout: DEFAULT_TIMEOUT,
+    };
+    let begun = strong.begin_range(read, Some(measure));
     let listing_failed = |cause: &dyn Debug| {
         Status::unavailable(format!(
             "the keys were deleted at revision {}, but cannot be listed ({cause:?})",
