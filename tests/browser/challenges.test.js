@@ -147,13 +147,19 @@ test('homework counts only for its student, and one table has all challenges', a
   await page.goto(`${server.url}#grade`);
   await page
     .getByLabel('Links for')
-    .fill(`Lee, Ann ${links[0]}\nBob ${links[0]}\n${links[1]}\nCleo ${unnamed}\nDev with Ann Lee ${links[0]}`);
+    .fill(`Ann Lee ${links[0]}\nBob ${links[0]}\n${links[1]}\nCleo ${unnamed}\nDev with Ann Lee ${links[0]}`);
   await button(page, 'Grade').click();
   await expect(page.locator('tbody tr')).toHaveText([
     /Ann Lee\s*solved\s*2 moves, 3 hints\s*not solved/,
     /Bob\s*rejected\s*–/,
     /Cleo\s*–\s*–\s*rejected/,
+    /Dev with Ann Lee\s*flagged/,
   ]);
-  await expect(page.getByRole('listitem')).toHaveText([/made for “Ann Lee”/, /not solved/, /own variant/]);
+  await expect(page.getByRole('listitem')).toHaveText([
+    /made for “Ann Lee”/,
+    /not solved/,
+    /own variant/,
+    /also listed for “Ann Lee”/,
+  ]);
   expect(await seriousFindings(page)).toEqual([]);
 });

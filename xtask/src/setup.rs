@@ -12,6 +12,7 @@
 //! | wasm-pack, ChromeDriver | `test --full` | build and test the WASM package | crates.io, Debian |
 //! | ip, ps | `test --full` | simulate several machines, and measure memory | Debian |
 //! | Prometheus | `test --full` | tests the metrics, the alerts and the dashboard | Debian |
+//! | LibreOffice Calc | `test --full` | opens the grades that the page exports | Debian |
 //! | Python packages | `test --full` | test the APIs with independent clients | PyPI |
 //! | cargo-fuzz | `soak` | runs the fuzz targets | crates.io |
 //!
@@ -29,7 +30,7 @@ mod python;
 pub(crate) mod target;
 pub(crate) mod tools;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result};
@@ -82,6 +83,22 @@ pub(crate) fn ensure_curl() -> Result<()> {
     shell::step("install curl", "tests follow the manual", || apt::install(&["curl"]))
 }
 
+/// Finds or installs LibreOffice Calc, whose program is `soffice`.
+pub(crate) fn ensure_spreadsheet() -> Result<()> {
+    // Debian has `soffice` as soon as any part of LibreOffice is installed, and Calc in a package of its own.
+    let debian = Path::new("/usr/lib/libreoffice/program");
+    let lacks_calc = debian.join("soffice").exists() && !debian.join("libsclo.so").exists();
+    if shell::find(&["soffice"]).is_some() && !lacks_calc {
+        return Ok(());
+    }
+
+    // The packages without a user interface are smaller, but would displace those of a desktop.
+    let has_desktop = Path::new("/usr/share/doc/libreoffice-core").exists();
+    let package = if has_desktop { "libreoffice-calc" } else { "libreoffice-calc-nogui" };
+    let why = "a test opens the exported grades in it";
+    shell::step("install LibreOffice Calc", why, || apt::install(&[package]))
+}
+
 /// Fails if Linux does not let this user create the namespaces in which tests simulate machines and small disks.
 pub(crate) fn check_namespaces() -> Result<()> {
     if cfg!(target_os = "linux") {
@@ -105,6 +122,7 @@ pub(crate) fn run() -> Result<()> {
     let python = ensure_python()?;
     let prometheus = ensure_prometheus()?;
     ensure_system_tools()?;
+    ensure_spreadsheet()?;
     let folders = wasm_pack_folders()?.map(|folder| folder.display().to_string());
 
     println!("\nAll tools are installed. To use them directly in this shell:\n");

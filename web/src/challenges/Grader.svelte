@@ -2,71 +2,87 @@
   // The page on which a teacher grades homework. Students solve challenges, which are puzzles on a simulated cluster,
   // and hand in links that contain their moves. The teacher pastes the links here, and `Grading` plays each one again.
   // The result is a table of students by challenges. Nothing leaves the browser.
-  import { onDestroy, untrack } from 'svelte';
+  import { untrack } from 'svelte';
   import { CHALLENGES, textOf } from '../state/course';
   import { download } from '../state/export-files';
   import { count, messageOf } from '../state/format';
-  import { submissions, tabulate, toCsv, type Row } from './grade-table';
-  import { Grading } from './grading';
+  import { toCsv } from './grade-csv';
+  import { tabulate, VERDICTS, type Row } from './grade-table';
+  import { Grading, type Graded } from './grading';
   import SetHomework from './SetHomework.svelte';
+  import { submissions, type Submission } from './submissions';
 
   const { script }: { script: string } = $props();
 
-  const RESULTS = ['solved', 'not solved', 'rejected'] as const;
-
+  /** The list that the teacher has pasted. */
+  let links = $state('');
   /** The texts of the challenges that the teacher has written. `script` gives only their initial value. */
   let ownChallenges = $state(untrack(() => script));
-  let links = $state('');
   /** Each student's name selects a variant of a challenge. If this is set, a link must solve that very variant. */
   let needsVariants = $state(true);
-  let rows = $state.raw<Row[]>([]);
-  /** How many rows there will be when all links are graded. */
-  let linkCount = $state(0);
+  /** What the teacher enters waits for the button Grade. A list that gets here in any other way is graded at once. */
+  let isEditing = $state(false);
+  let graded = $state.raw<Graded[]>([]);
   let error = $state('');
-  let grading: Grading | undefined;
 
-  const table = $derived(tabulate(rows));
-  const unsolvedRows = $derived(rows.filter(({ result }) => result !== 'solved'));
-  const summary = $derived(linkCount > 0 ? `Links: ${RESULTS.map(describeCount).join(', ')}` : '');
+  const submitted = $derived(isEditing ? [] : submissions(links));
+  const table = $derived(tabulate(graded));
+  const noted = $derived(table.rows.filter(({ verdict }) => verdict !== 'solved'));
+  const summary = $derived(VERDICTS.flatMap(describeCount).join(', '));
 
-  onDestroy(reset);
+  // Grades must not outlive the texts that they are about, so each change stops the grading and clears the table.
+  $effect(() => {
+    if (submitted.length === 0) return;
 
-  /** How many links have a result, as in "3 solved". */
-  function describeCount(result: Row['result']): string {
-    const matching = rows.filter((row) => row.result === result);
-    return `${matching.length} ${result}`;
+    const stopper = new AbortController();
+    void gradeAll(submitted, ownChallenges, needsVariants, stopper.signal);
+    return () => {
+      stopper.abort();
+      graded = [];
+    };
+  });
+
+  async function gradeAll(list: Submission[], teacherText: string, onlyVariants: boolean, stopped: AbortSignal) {
+    error = '';
+    try {
+      const builtIn = await Promise.all(CHALLENGES.map(textOf));
+      if (stopped.aborted) return;
+
+      const grading = new Grading(teacherText, builtIn, onlyVariants);
+      stopped.addEventListener('abort', () => grading.close());
+      await grading.checkTexts();
+
+      for (const submission of list) {
+        const next = await grading.grade(submission);
+        if (stopped.aborted) return;
+        graded = [...graded, next];
+      }
+    } catch (thrown) {
+      if (stopped.aborted) return;
+
+      error = `Nothing was graded, because a challenge cannot be played. ${messageOf(thrown)}`;
+      isEditing = true;
+    }
   }
 
-  /** Stops grading, and clears the table. Grades must not outlive the texts that they are about. */
-  function reset() {
-    grading?.close();
-    grading = undefined;
-    rows = [];
-    linkCount = 0;
+  function edit() {
+    isEditing = true;
     error = '';
   }
 
-  async function grade() {
-    try {
-      const builtIn = await Promise.all(CHALLENGES.map(textOf));
-      const submitted = submissions(links);
-      reset();
+  function grade() {
+    isEditing = false;
+  }
 
-      const current = new Grading(ownChallenges, builtIn, needsVariants);
-      grading = current;
-      linkCount = submitted.length;
-      await current.checkTexts();
+  /** How many rows have a verdict, as in "3 solved". Nothing if there are none. */
+  function describeCount(verdict: Row['verdict']): string[] {
+    const matching = table.rows.filter((row) => row.verdict === verdict);
+    return matching.length > 0 ? [`${matching.length} ${verdict}`] : [];
+  }
 
-      for (const submission of submitted) {
-        const row = await current.grade(submission);
-        // The teacher may have changed a text or started again in the meantime.
-        if (current !== grading) return;
-        rows = [...rows, row];
-      }
-    } catch (thrown) {
-      linkCount = 0;
-      error = `Nothing was graded, because a challenge cannot be played. ${messageOf(thrown)}`;
-    }
+  function toneOf({ verdict }: Row): string {
+    if (verdict === 'solved') return 'new';
+    return verdict === 'flagged' ? 'old' : 'failed';
   }
 </script>
 
@@ -77,20 +93,20 @@
   <p>The moves in each link are played in your copy of its challenge. Nothing leaves this browser.</p>
   <label>
     Links for any challenges, one on each line, with the student’s name or code before it
-    <textarea class="script links" rows="5" spellcheck="false" bind:value={links} oninput={reset}></textarea>
+    <textarea class="script links" rows="5" spellcheck="false" bind:value={links} oninput={edit}></textarea>
   </label>
   <label>
     Your own challenges, if you have set any, one after the other
-    <textarea class="script" rows="2" spellcheck="false" bind:value={ownChallenges} oninput={reset}></textarea>
+    <textarea class="script" rows="2" spellcheck="false" bind:value={ownChallenges} oninput={edit}></textarea>
   </label>
   <label class="option">
-    <input type="checkbox" bind:checked={needsVariants} onchange={reset} /> Accept only each student’s own variant
+    <input type="checkbox" bind:checked={needsVariants} onchange={edit} /> Accept only each student’s own variant
   </label>
   <div class="actions">
     <button class="main" disabled={!links.trim()} onclick={grade}>Grade</button>
-    {#if rows.length < linkCount}
-      <progress aria-label="Links graded" value={rows.length} max={linkCount}></progress>
-    {:else if linkCount > 0}
+    {#if graded.length < submitted.length}
+      <progress aria-label="Links graded" value={graded.length} max={submitted.length}></progress>
+    {:else if graded.length > 0}
       <button class="plain-button" onclick={() => download('grades', 'csv', toCsv(table))}>Export CSV</button>
     {/if}
     <span role="status">
@@ -98,7 +114,7 @@
     </span>
   </div>
   {#if error}<p class="failed" role="alert">{error}</p>{/if}
-  {#if table.challenges.length > 0}
+  {#if table.students.length > 0}
     <!-- svelte-ignore a11y_no_noninteractive_tabindex (it scrolls) -->
     <div class="table" tabindex="0" role="group" aria-label="Grades">
       <table>
@@ -108,16 +124,19 @@
           </tr>
         </thead>
         <tbody>
-          {#each table.students as { name, cells }, index (index)}
+          {#each table.students as { name, cells, unreadable }, index (index)}
             <tr>
-              <th scope="row" class="name">{name}</th>
+              <th scope="row" class="name">
+                {name}
+                {#if unreadable > 0}<small class="failed">{count(unreadable, 'unreadable link')}</small>{/if}
+              </th>
               {#each cells as row, index (index)}
                 <td>
                   {#if row === undefined}–
-                  {:else if row.result === 'rejected'}<span class="failed">rejected</span>
+                  {:else if row.verdict === 'rejected'}<span class="failed">rejected</span>
                   {:else}
-                    <a class="link {row.result === 'solved' ? 'new' : 'failed'}" href={row.fragment} target="_blank">
-                      {row.result}
+                    <a class="link {toneOf(row)}" href={row.fragment} target="_blank">
+                      {row.verdict}
                     </a>
                     <small>{count(row.moves ?? 0, 'move')}, {count(row.hints, 'hint')}</small>
                   {/if}
@@ -129,10 +148,12 @@
       </table>
     </div>
   {/if}
-  {#if unsolvedRows.length > 0}
+  {#if noted.length > 0}
     <ul aria-label="Links that do not count">
-      {#each unsolvedRows as { line, name, result, reason }, index (index)}
-        <li class="reason">Line {line}{name && `, ${name}`}: <span class="failed">{result}</span>. {reason}</li>
+      {#each noted as row, index (index)}
+        <li class="reason">
+          Line {row.line}{row.name && `, ${row.name}`}: <span class={toneOf(row)}>{row.verdict}</span>. {row.reason}
+        </li>
       {/each}
     </ul>
   {/if}
@@ -201,6 +222,7 @@
     overflow-wrap: anywhere;
   }
   .new,
+  .old,
   .failed {
     color: var(--tone);
     font-weight: 600;

@@ -1,144 +1,132 @@
 /**
- * Reads the list of links that a teacher pastes, and makes the table of their grades, also as CSV.
+ * Decides for whom each graded link counts, and arranges the links in a table of students by challenges.
  *
- * Each link is a student's solution to a challenge, with the student's name on the same line. `submissions` finds the
- * links, `grading.ts` turns each into a `Row`, and `tabulate` arranges the rows.
- *
- * The list comes from mails and spreadsheets, so its links may be wrapped over several lines, or escaped.
+ * A link belongs to the student whom its line names, or else to the one for whom it was made. If these two may be
+ * different people, the page does not guess: it "flags" the solution, and the teacher decides.
  */
-import type { Grade } from 'kv-wasm';
+import type { Graded } from './grading';
+import { fitOf, keyOf, type Fit } from './names';
 
-export interface Submission {
-  /** The number of the line, counted from 1. */
-  line: number;
-  /** Whatever else is on that line. */
-  name: string;
-  /** The link from its `#` on; empty if the line has none. */
-  fragment: string;
+/** The best comes first. `flagged` means that the link solves its challenge, but perhaps not for this student. */
+export const VERDICTS = ['solved', 'flagged', 'not solved', 'rejected', 'without a link'] as const;
+
+/** A link with what it means for its student. Unless it is `solved`, `reason` says why, in sentences. */
+export interface Row extends Omit<Graded, 'result'> {
+  verdict: (typeof VERDICTS)[number];
 }
 
-/** A submission with its grade. `challenge` is the title of the challenge, or empty if the link names none. */
-export type Row = Submission & Grade & { challenge: string; hints: number };
+export interface Student {
+  name: string;
+  rows: Row[];
+  /** The student's best row in each challenge. */
+  cells: (Row | undefined)[];
+  /** How many of the student's links cannot be assigned to a challenge, for example because they are damaged. */
+  unreadable: number;
+}
 
-/** For each student, the best row in each challenge. */
 export interface Table {
   challenges: string[];
-  students: { name: string; cells: (Row | undefined)[] }[];
+  students: Student[];
+  /** The rows of all students, in the order of the list. */
+  rows: Row[];
 }
 
-/** A link to the page. The first group captures its fragment, such as `#solution=abc`, which is all that is needed. */
-const LINK = /(?:\b(?:https?|file):[^\s#]*)?(#[a-z]+[=/][^\s,;"'<>()]*)/g;
-/**
- * A link that a mail service has escaped, or put inside one of its own. `#solution=` has then become `#solution%3D`,
- * `%23solution%3D`, `%23solution=` or `*solution=`. The first group captures the solution, which ends at `__;`, at `&`,
- * or at any character that it cannot contain.
- */
-const REDIRECT =
-  /(?:\b(?:https?|file):[^\s<>]*?)?(?:(?:#|%23)solution%3D|(?:%23|\*)solution=)([\w.-]*?)(?:__;|&|(?![\w.-]))[^\s<>"]*/gi;
-/** Mail programs wrap lines at no fewer characters than this. */
-const WRAP_WIDTH_MIN = 60;
-/** A line that could be the continuation of a wrapped link. */
-const LINK_PIECE = /^[\w.-]+>?$/;
-const NAME_MAX = 100;
+/** The most other students that the reason for a flag names. */
+const RIVALS_NAMED_MAX = 3;
 
-/** Returns a submission for each link, and for each other line that is not empty. */
-export function submissions(text: string): Submission[] {
-  return joinWrappedLinks(text.split(/\r?\n/)).flatMap((pasted, index) => {
-    // Turn links that a mail service has changed back into the form that `LINK` finds.
-    const line = pasted.replace(REDIRECT, '#solution=$1');
-    const name = nameIn(line);
-    return fragmentsIn(line).map((fragment) => ({ line: index + 1, name, fragment }));
-  });
-}
+export function tabulate(links: Graded[]): Table {
+  const claims = links.filter((link) => link.challenge && fitOfLine(link) !== 'other');
+  const claimsByWork = groupBy(claims, workOf);
+  const rows = links.map((link) => judge(link, claimsByWork.get(workOf(link)) ?? []));
 
-/** What remains of a line without its links, and without the quotes, brackets and separators around them. */
-function nameIn(line: string): string {
-  const rest = line.replace(LINK, '').slice(0, NAME_MAX);
-  return rest.replace(/["<>\s]+|\(\)/g, ' ').replace(/^[ ,;:]+|[ ,;:]+$/g, '');
-}
-
-/** The different fragments in a line. A line with only other text gets an empty one, so that it is reported. */
-function fragmentsIn(line: string): string[] {
-  const fragments = [...line.matchAll(LINK)].map(([, fragment = '']) => fragment);
-  if (fragments.length === 0 && line.trim()) return [''];
-  return [...new Set(fragments)];
-}
-
-/** Joins the pieces of links that were wrapped. Their lines become empty, so that all others keep their numbers. */
-function joinWrappedLinks(lines: string[]): string[] {
-  const joined = [...lines];
-  // The line to which further pieces are appended.
-  let start = 0;
-
-  for (let index = 1; index < lines.length; index += 1) {
-    const line = lines[index]!;
-    const previous = lines[index - 1]!;
-
-    // A wrapped link fills each of its lines but the last, so a piece must follow a long line. The first piece must
-    // instead be long itself: a short word right after a link is more likely the name of a student who has sent none.
-    const isFirstPiece = index === start + 1;
-    const looksWrapped = (isFirstPiece ? line : previous).length >= WRAP_WIDTH_MIN;
-    if (looksWrapped && LINK_PIECE.test(line)) {
-      joined[start] += line;
-      joined[index] = '';
-    } else {
-      start = index;
-    }
-  }
-  return joined;
-}
-
-/** The words of a name, in lower case and without accents. */
-function wordsOf(name: string): string[] {
-  const plain = name.normalize('NFD').replace(/\p{M}/gu, '').toLowerCase();
-  return plain.match(/[\p{L}\p{N}]+/gu) ?? [name];
-}
-
-/** Whether `line` contains every word of the name `student`. It may have more words, and in any order. */
-export function containsName(line: string, student: string): boolean {
-  return wordsOf(student).every((word) => wordsOf(line).includes(word));
-}
-
-/** Puts the rows into a table of students by challenges. A solution with fewer moves is better. */
-export function tabulate(rows: Row[]): Table {
   const challenges = [...new Set(rows.map(({ challenge }) => challenge).filter(Boolean))];
-
-  const students = [...new Set(rows.map(studentOf))].map((student) => {
-    const rowsOfStudent = rows.filter((row) => studentOf(row) === student);
-    const bestFirst = rowsOfStudent.toSorted((a, b) => rankOf(a) - rankOf(b));
-    const cells = challenges.map((title) => bestFirst.find((row) => row.challenge === title));
-    return { name: nameOf(rowsOfStudent[0]!), cells };
-  });
-  return { challenges, students };
+  const students = [...groupBy(rows, studentKeyOf).values()].map((own) => studentWith(own, challenges));
+  return { challenges, students, rows };
 }
 
-function nameOf({ name, line }: Row): string {
-  return name || `Line ${line}`;
+/** `claims` has all links of the list that may be the same person's work as this one. */
+function judge(link: Graded, claims: Graded[]): Row {
+  const { result, ...rest } = link;
+  const row = { ...rest, name: link.name || link.madeFor };
+
+  if (!link.fragment) return { ...row, verdict: 'without a link' };
+  if (fitOfLine(link) === 'other') {
+    return { ...row, verdict: 'rejected', moves: undefined, reason: `The link was made for “${link.madeFor}”.` };
+  }
+
+  const doubt = result === 'solved' ? doubtAbout(link, claims) : undefined;
+  if (doubt === undefined) return { ...row, verdict: result };
+  return { ...row, verdict: 'flagged', reason: `${doubt} It solves the challenge, so check whose work it is.` };
 }
 
-/** Identifies the student of a row, so that "Ann Lee" and "lee, ann" are the same. */
-function studentOf(row: Row): string {
-  return wordsOf(nameOf(row)).toSorted().join(' ');
+/** Why a link may not be the work of the student on its line, as a sentence. */
+function doubtAbout(link: Graded, claims: Graded[]): string | undefined {
+  const fit = fitOfLine(link);
+  // What others hand in must not change the grade of the student for whom a link was made.
+  if (link.madeFor && fit === 'same') return undefined;
+
+  const rivals = rivalsOf(link, claims);
+  if (!link.madeFor) return rivals && `The same link is also listed for ${rivals}.`;
+  if (rivals) return `The link was made for “${link.madeFor}”, and such a link is also listed for ${rivals}.`;
+  return fit === 'similar' ? `The link was made for “${link.madeFor}”, which is only a similar name.` : undefined;
 }
 
-/** A lower rank is better. A solution ranks by its number of moves, and before any failure. */
-function rankOf({ result, moves = 0 }: Row): number {
-  const ranks = { solved: moves, 'not solved': 1_000, rejected: 2_000 };
-  return ranks[result];
+/** Names the other students among the claims, if there are any. */
+function rivalsOf(link: Graded, claims: Graded[]): string | undefined {
+  const claimsByStudent = groupBy(claims, studentKeyOf);
+  claimsByStudent.delete(studentKeyOf(link));
+  if (claimsByStudent.size === 0) return undefined;
+
+  const names = [...claimsByStudent.values()].slice(0, RIVALS_NAMED_MAX).map(([claim]) => `“${nameOf(claim!)}”`);
+  if (claimsByStudent.size > names.length) names.push(`${claimsByStudent.size - names.length} more`);
+  return new Intl.ListFormat('en').format(names);
 }
 
-/** The table in the format of RFC 4180. With the byte order mark, spreadsheets read it as UTF-8. */
-export function toCsv({ challenges, students }: Table): string {
-  const head = ['name', ...challenges.flatMap((title) => [title, `${title}: moves`, `${title}: hints`])];
-  const columns = (row: Row | undefined) => [row?.result ?? '', row?.moves ?? '', row?.hints ?? ''];
-  const lines = [head, ...students.map(({ name, cells }) => [name, ...cells.flatMap(columns)])];
-
-  const records = lines.map((line) => `${line.map(csvField).join(',')}\r\n`);
-  return `\uFEFF${records.join('')}`;
+function studentWith(rows: Row[], challenges: string[]): Student {
+  const bestFirst = rows.toSorted(byMerit);
+  return {
+    name: nameOf(rows[0]!),
+    rows,
+    cells: challenges.map((title) => bestFirst.find(({ challenge }) => challenge === title)),
+    unreadable: rows.filter(({ fragment, challenge }) => fragment && !challenge).length,
+  };
 }
 
-/** Escapes a value. A spreadsheet would run a name such as `=A1` as a formula, so a leading `'` marks it as text. */
-function csvField(value: string | number): string {
-  const text = String(value).replace(/^[=+\-@]/, "'$&");
-  return /[",;\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+/** Of two rows with the same verdict, the one with fewer moves is better. */
+function byMerit(one: Row, other: Row): number {
+  return VERDICTS.indexOf(one.verdict) - VERDICTS.indexOf(other.verdict) || (one.moves ?? 0) - (other.moves ?? 0);
+}
+
+/** Where the line or the link has no name, there is nothing that could differ. */
+function fitOfLine({ name, madeFor }: Graded): Fit {
+  return name && madeFor ? fitOf(name, madeFor) : 'same';
+}
+
+/** Links are taken for one person's work if they were made for the same name, or else if they are equal. */
+function workOf({ madeFor, fragment }: Graded): string {
+  // A full stop after a link is read as a part of it.
+  return madeFor ? `name ${keyOf(madeFor)}` : `link ${fragment.replace(/\W+$/, '')}`;
+}
+
+type Named = Pick<Graded, 'name' | 'madeFor' | 'line'>;
+
+function nameOf({ name, madeFor, line }: Named): string {
+  return name || madeFor || `Line ${line}`;
+}
+
+/** A line without any name is a student of its own. */
+function studentKeyOf({ name, madeFor, line }: Named): string | number {
+  return keyOf(name || madeFor) || line;
+}
+
+/** Does what `Map.groupBy` does, which Node.js 20 lacks. */
+function groupBy<Item, Key>(items: Item[], keyOfItem: (item: Item) => Key): Map<Key, Item[]> {
+  const groups = new Map<Key, Item[]>();
+  for (const item of items) {
+    const key = keyOfItem(item);
+    const group = groups.get(key) ?? [];
+    group.push(item);
+    groups.set(key, group);
+  }
+  return groups;
 }

@@ -10,8 +10,17 @@ import { Simulated } from '../source/simulated';
 import { Crashed } from '../source/source';
 import { parseAddress } from '../state/address';
 import { messageOf } from '../state/format';
-import { containsName, type Row, type Submission } from './grade-table';
 import { titleOf, unpackSolution, emptySolution, type Submitted } from './solution';
+import type { Submission } from './submissions';
+
+/** A submission with the grade of its link. `grade-table.ts` decides for whom that grade counts. */
+export interface Graded extends Submission, Grade {
+  /** The title of the challenge. Empty if there is no link, or if it does not name a known challenge. */
+  challenge: string;
+  /** The name that was entered to get this variant. Empty if the link has none. */
+  madeFor: string;
+  hints: number;
+}
 
 /** The most characters of a title that an error message repeats. */
 const QUOTED_TITLE_MAX = 60;
@@ -38,20 +47,20 @@ export class Grading {
   }
 
   /** Never throws: a link that cannot be graded is rejected, with the reason. */
-  async grade(submission: Submission): Promise<Row> {
-    const row = { ...submission, challenge: '', hints: 0 };
+  async grade(submission: Submission): Promise<Graded> {
+    const row = { ...submission, challenge: '', madeFor: '', hints: 0 };
     try {
       const solution = await solutionIn(submission.fragment);
       const source = this.trustedScriptFor(solution);
       row.challenge = titleOf(source);
       row.hints = solution.hints;
-      this.checkStudent(solution, submission);
+      row.madeFor = solution.student.trim();
+      if (this.needsVariants && !row.madeFor) throw new Error('the link is not for a student’s own variant');
 
       let grade = this.gradesByLink.get(row.fragment);
       grade ??= await this.worker.call('grade', source, solution);
       this.gradesByLink.set(row.fragment, grade);
-      // The student's line in the list may have more words than the name in the link. Prefer the name in the link.
-      return { ...row, ...grade, name: solution.student || submission.name };
+      return { ...row, ...grade };
     } catch (error) {
       if (error instanceof Crashed) this.worker = new Simulated();
       return { ...row, result: 'rejected', reason: messageOf(error), moves: undefined };
@@ -61,12 +70,6 @@ export class Grading {
   /** Stops at once. A pending grade never comes. */
   close(): void {
     this.worker.close();
-  }
-
-  /** Throws if a link was made for another student, or for nobody although variants are required. */
-  private checkStudent({ student }: Submitted, { name }: Submission): void {
-    if (student && name && !containsName(name, student)) throw new Error(`the link was made for “${student}”`);
-    if (!student && this.needsVariants) throw new Error('the link is not for a student’s own variant');
   }
 
   /** The teacher's copy of the challenge that a link names. The text in the link is not trusted. */
@@ -92,6 +95,7 @@ function splitChallenges(text: string): string[] {
 function solutionIn(fragment: string): Promise<Submitted> {
   const address = parseAddress(fragment);
   if (!fragment) throw new Error('this line has no link');
+  if (!fragment.startsWith('#')) throw new Error('the link is incomplete; copy all of it again');
   if (address.kind !== 'solution')
     throw new Error('the link contains no moves; ask for the one that “Hand in” copies once the challenge is solved');
   return unpackSolution(address);

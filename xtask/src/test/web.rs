@@ -13,12 +13,15 @@ use super::{Area, Selection, Tier};
 use crate::setup::{self, browser, tools};
 use crate::{javascript, no_std, page, shell, workspace};
 
-/// Installs the browser and what drives it.
+/// Installs the browser, what drives it, and the spreadsheet that opens its downloads.
 pub(super) fn install(selection: &Selection<'_>) -> Result<()> {
     setup::check_node()?;
     if selection.has(&[Area::Browser]) {
         // Preparing the command installs Chromium and Playwright. The command itself is not needed yet.
         page::playwright()?;
+    }
+    if selection.has(&[Area::Browser]) && selection.tier != Tier::Quick {
+        setup::ensure_spreadsheet()?;
     }
     if selection.has(&[Area::Wasm]) && selection.tier != Tier::Quick {
         browser::chromium()?;
