@@ -57,9 +57,37 @@ test('the search loads the manual when it is used, and Enter waits for that @qui
   await search(page, 'read_quorum');
   await page.waitForURL(/manual\/reference\/settings\/#read_quorum$/);
   await page.getByLabel('Find a topic').fill('merkle');
-  await expect(page.locator('.results a').first()).toHaveAttribute('href', /repair\/#merkle/);
-  await expect(page.locator('.results a').last()).toContainText('Manual');
+  await expect(page.locator('.results a[href*="repair/#merkle"]')).toBeVisible();
+  await expect(page.locator('.results a', { hasText: 'Manual' }).first()).toBeVisible();
 });
+
+test('the part that the reader is in answers first', async ({ page, server }) => {
+  for (const [folder, answer] of [
+    ['manual/', /manual\/cluster\/#add-a-node$/],
+    ['book/', /replication\/#join$/],
+  ]) {
+    await page.goto(server.url + folder);
+    await page.getByLabel('Find a topic').fill('add a node');
+    await expect(page.locator('.results a').first()).toHaveAttribute('href', answer);
+  }
+});
+
+for (const [from, query] of [
+  ['book/', 'are virtual nodes replicas'],
+  ['replication/', 'are virtual nodes replicas'],
+  ['replication/#virtual-nodes', 'are virtual nodes replicas'],
+  ['manual/', 'standby takes over when the primary is killed'],
+  ['manual/testing/', 'standby takes over when the primary is killed'],
+]) {
+  test(`from ${from}, "${query}" lands on the passage that it quotes`, async ({ page, server }) => {
+    await page.setViewportSize({ width: 390, height: 664 });
+    await page.goto(server.url + from);
+    await page.getByLabel('Find a topic').fill(query);
+    const quote = await page.locator('.results a:first-of-type q').textContent();
+    await page.keyboard.press('Enter');
+    await expect(page.locator('main').getByText(quote)).toBeInViewport({ ratio: 0.5 });
+  });
+}
 
 test('the book leads to the tour, and the tour to the next page and back to the figure', async ({ page, server }) => {
   await page.goto(`${server.url}raft/#election`);

@@ -2,6 +2,8 @@
   // The search of the book and the manual. Enter opens the best topic.
   import { tick, untrack } from 'svelte';
   import type { Finder } from '../search/finder';
+  import type { Part } from '../search/passage';
+  import { scrollToQuote, type Quote } from '../search/quote';
 
   interface Props {
     /** The address of the root of the site. */
@@ -12,7 +14,7 @@
   const { root, missing = '' }: Props = $props();
 
   /** Further results show only their titles, so that the list stays short. */
-  const EXCERPTS_MAX = 3;
+  const QUOTES_MAX = 3;
 
   // Whatever is not a letter or a digit becomes a space: `read-repair` gives `read repair`.
   const initialQuery = untrack(() => missing.replace(/[^\p{L}\p{N}]+/gu, ' ').trim());
@@ -22,11 +24,15 @@
   let hasFailed = $state(false);
   let loading: Promise<void> | undefined;
 
-  const found = $derived(query.trim() ? finder?.find(query) : undefined);
+  const found = $derived(query.trim() ? finder?.find(query, currentPart()) : undefined);
 
   $effect(() => {
     if (query) void loadFinderOnce();
   });
+
+  function currentPart(): Part {
+    return document.querySelector('.manual') ? 'manual' : 'book';
+  }
 
   /** Loads the finder once. After a failure, the next call tries again. */
   function loadFinderOnce(): Promise<void> {
@@ -49,6 +55,14 @@
     setTimeout(() => {
       query = '';
     });
+  }
+
+  function openResult({ currentTarget }: { currentTarget: HTMLAnchorElement }, quote: Quote | undefined) {
+    closeAfterClick();
+
+    // The browser first goes to the link's anchor.
+    const staysOnPage = currentTarget.pathname === location.pathname;
+    if (staysOnPage && quote?.directive) setTimeout(() => scrollToQuote(quote));
   }
 
   /** Follows the first result. The user may press Enter before the finder has loaded and the results are drawn. */
@@ -84,11 +98,12 @@
   <div class="results" aria-live="polite" hidden={!query.trim()}>
     {#if missing && query === initialQuery}<p>Nothing has the address “{missing}”.</p>{/if}
     {#if found?.areGuesses && found.results.length > 0}<p>No topic matches. These come closest:</p>{/if}
-    {#each found?.results ?? [] as { term, title, address, excerpt }, place (address)}
-      <a href={root + address} onclick={closeAfterClick}>
-        <b>{term}</b>
-        {title}
-        {#if excerpt && place < EXCERPTS_MAX}<q>{excerpt}</q>{/if}
+    {#each found?.results ?? [] as result, place (result.address)}
+      {@const quote = place < QUOTES_MAX ? result.quote : undefined}
+      <a href={root + result.address + (quote?.directive ?? '')} onclick={(event) => openResult(event, quote)}>
+        <b>{result.term}</b>
+        {result.title}
+        {#if quote}<q>{quote.text}</q>{/if}
       </a>
     {:else}
       {#if found || hasFailed}

@@ -39,13 +39,20 @@ function groupsOf(pages: Page[]): Manual['groups'] {
 
 /** All that the search can find. */
 export function passagesOf({ pages }: Manual): Passage[] {
+  const links = pages.flatMap(({ sections }) => sections).flatMap(({ links }) => links);
+
   return pages.flatMap((page) =>
-    page.sections.map((section, index) => ({
-      term: section.name,
-      title: breadcrumbsOf(page, index).join(' › '),
-      address: addressIn(page, section),
-      text: section.text,
-    })),
+    page.sections.map((section, index) => {
+      const address = addressIn(page, section);
+      const linkTexts = links.filter((link) => link.address + link.anchor === address).map(({ text }) => text);
+      return {
+        term: section.name,
+        title: breadcrumbsOf(page, index).join(' › '),
+        address,
+        labels: [...new Set(linkTexts)],
+        text: section.text,
+      };
+    }),
   );
 }
 

@@ -8,7 +8,7 @@ import python from 'highlight.js/lib/languages/python';
 import rust from 'highlight.js/lib/languages/rust';
 import shell from 'highlight.js/lib/languages/shell';
 import yaml from 'highlight.js/lib/languages/yaml';
-import MarkdownIt from 'markdown-it';
+import MarkdownIt, { type Token } from 'markdown-it';
 
 for (const [name, language] of Object.entries({ bash, ini, javascript, json, python, rust, shell, yaml }))
   highlighter.registerLanguage(name, language);
@@ -20,13 +20,18 @@ export const markdown = new MarkdownIt();
 const { rules } = markdown.renderer;
 const { escapeHtml } = markdown.utils;
 
+/** Only GitHub draws Mermaid diagrams. The site leaves them out. */
+export function isDiagram({ info }: Token): boolean {
+  return info.trim() === 'mermaid';
+}
+
 // A block of code may name the file that it quotes after its language.
 rules['fence'] = (tokens, index) => {
-  const { info, content } = tokens[index]!;
-  const [language = '', path] = info.trim().split(/\s+/);
-  // Only GitHub draws Mermaid diagrams.
-  if (language === 'mermaid') return '';
+  const token = tokens[index]!;
+  if (isDiagram(token)) return '';
 
+  const { info, content } = token;
+  const [language = '', path] = info.trim().split(/\s+/);
   const code = highlighter.getLanguage(language)
     ? highlighter.highlight(content, { language }).value
     : escapeHtml(content);
@@ -49,10 +54,10 @@ rules['heading_close'] = (tokens, index) => {
   return `<a class="permalink" href="#${id}" aria-hidden="true" tabindex="-1"></a></${tokens[index]!.tag}>\n`;
 };
 
-// `page.ts` ends a link with this token if only the repository has its file. The content is the file's path, or empty
-// if the text already names it.
+// `page.ts` ends a link with this token if only the repository has its file. The content is the file's path in
+// parentheses, or empty if the text already names it.
 rules['file_close'] = (tokens, index) => {
   const path = tokens[index]!.content;
   if (!path) return '</span>';
-  return `</span> <span class="path">(${escapeHtml(path)})</span>`;
+  return `</span><span class="path">${escapeHtml(path)}</span>`;
 };

@@ -9,7 +9,7 @@ import { posix } from 'node:path';
 import Slugger from 'github-slugger';
 import type { Token } from 'markdown-it';
 import { addressOf, folderOf, rootOf } from './links';
-import { markdown } from './markdown';
+import { isDiagram, markdown } from './markdown';
 
 export interface Page {
   folder: string;
@@ -26,15 +26,21 @@ export interface Section {
   tag: string;
   id: string;
   name: string;
+  /** What the page shows below a heading, or in a row. Each paragraph, cell and line of code is on a line. */
   text: string;
   /** The links and images in the section. */
-  links: Link[];
+  links: SectionLink[];
 }
 
 export interface Link {
   text: string;
   /** Relative to the root of the site. */
   address: string;
+}
+
+export interface SectionLink extends Link {
+  /** The place on that page, with its `#`. Empty if the address says all. */
+  anchor: string;
 }
 
 /** What is needed to rewrite the links of a document. */
@@ -95,18 +101,23 @@ function readSections(tokens: Token[], context: LinkContext): Section[] {
     // What follows a table belongs to its heading again, and not to its last row.
     if (token.type === 'table_close') section = sections.findLast(({ tag }) => tag !== 'tr')!;
 
-    if (token.content) {
-      const text = token.children ? plainText(token.children) : token.content;
-      section.text += `${text}\n`;
-    }
     section.links.push(...rewriteLinks(token.children ?? [], context));
+
+    const isHeadingText = tokens[index - 1]?.type === 'heading_open';
+    if (token.content && !isHeadingText) section.text += `${shownText(token)}\n`;
   }
   return sections;
 }
 
+/** The text of a block as a reader sees it. The search quotes it, and the browser must find that quote again. */
+function shownText(token: Token): string {
+  if (token.children) return plainText(token.children.filter(({ type }) => type !== 'image'));
+  return isDiagram(token) ? '' : token.content;
+}
+
 /** Points relative links at the site, and returns them. A link to a file that the site lacks becomes its path. */
-function rewriteLinks(tokens: Token[], { from, documents, excerpts }: LinkContext): Link[] {
-  const links: Link[] = [];
+function rewriteLinks(tokens: Token[], { from, documents, excerpts }: LinkContext): SectionLink[] {
+  const links: SectionLink[] = [];
 
   for (const [start, token] of tokens.entries()) {
     const isImage = token.type === 'image';
@@ -117,7 +128,7 @@ function rewriteLinks(tokens: Token[], { from, documents, excerpts }: LinkContex
     const [, run] = LINK_TO_RUN.exec(target) ?? [];
     if (run) token.attrSet(attribute, rootOf(folderOf(from)) + run);
 
-    const [, relative, anchor] = RELATIVE_LINK.exec(target) ?? [];
+    const [, relative, anchor = ''] = RELATIVE_LINK.exec(target) ?? [];
     if (relative === undefined) continue;
 
     const path = posix.join(posix.dirname(from), decodeURI(relative));
@@ -130,14 +141,14 @@ function rewriteLinks(tokens: Token[], { from, documents, excerpts }: LinkContex
       // An address in the book already has an anchor, and cannot take a second one.
       const keptAnchor = address.includes('#') ? '' : anchor;
       token.attrSet(attribute, rootOf(folderOf(from)) + address + keptAnchor);
-      links.push({ text, address });
+      links.push({ text, address, anchor: keptAnchor });
     } else if (isImage) {
       throw new Error(`${from}: move the image ${path} into docs/images`);
     } else {
       // The link becomes a span. `markdown.ts` renders its end, with the path unless the reader already sees that.
       const isPathKnown = excerpts.includes(path) || namesFile(text, path);
       Object.assign(token, { tag: 'span', attrs: [['title', `${path} in the source of kv`]] });
-      Object.assign(tokens[end]!, { type: 'file_close', content: isPathKnown ? '' : path });
+      Object.assign(tokens[end]!, { type: 'file_close', content: isPathKnown ? '' : ` (${path})` });
     }
   }
   return links;

@@ -2,10 +2,11 @@
  * Searches the book and the manual together, and merges their results into one short list.
  *
  * Each has a `TextIndex`, whose results are either matches or mere guesses. The list has, in this order: the commands
- * and settings that the query names, the matches in the book, those in the manual, and perhaps a few guesses from the
- * book. This module and its data are loaded when somebody begins to search.
+ * and settings that the query names, the matches by their scores, and perhaps a few guesses from the book.
+ *
+ * This module and its data are loaded when somebody begins to search.
  */
-import { FILES, type Passage } from './passage';
+import { FILES, type Part, type Passage } from './passage';
 import { TextIndex, type Result } from './text-index';
 
 export interface Found {
@@ -20,6 +21,10 @@ const BOOK_MIN = 3;
 const BOOK_MAX = 5;
 const MANUAL_MAX = 4;
 const REFERENCES_MAX = 2;
+/** The most results if nothing matches. */
+const GUESSES_MAX = 5;
+/** The factor for scores in the reader's own part. "Add a node" asks why in the book, and how in the manual. */
+const OWN_PART_FACTOR = 2.5;
 
 export class Finder {
   constructor(
@@ -38,27 +43,28 @@ export class Finder {
     return new Finder(book, manual);
   }
 
-  /** The book comes before the manual, unless the query names a command or a setting. */
-  find(query: string): Found {
+  /** `reading` is the part of the site from which the reader searches. */
+  find(query: string, reading: Part): Found {
     const isMatch = ({ match }: Result) => match !== 'guess';
     const inBook = this.book.find(query);
     const bookMatches = inBook.filter(isMatch);
-    const manualMatches = this.manual?.find(query).filter(isMatch) ?? [];
+    const inManual = this.manual?.find(query) ?? [];
+    const manualMatches = inManual.filter(isMatch);
 
     const references = this.#referencesIn(query, bookMatches);
     if (references.length + bookMatches.length + manualMatches.length === 0) {
-      return { results: inBook.slice(0, BOOK_MAX), areGuesses: true };
+      const closest = merged({ book: inBook, manual: inManual }, reading);
+      return { results: closest.slice(0, GUESSES_MAX), areGuesses: true };
     }
 
-    // The manual's long pages match most queries. So guesses from the book are added even if the manual has matches.
-    const guessesWanted = Math.max(BOOK_MIN - bookMatches.length, 0);
+    // The manual's long pages match most queries. So a reader of the book also gets its guesses.
+    const guessesWanted = reading === 'book' ? Math.max(BOOK_MIN - bookMatches.length, 0) : 0;
     const guesses = inBook.filter((result) => !isMatch(result)).slice(0, guessesWanted);
-    const ordered = [
-      ...references,
-      ...bookMatches.slice(0, BOOK_MAX),
-      ...manualMatches.slice(0, MANUAL_MAX),
-      ...guesses,
-    ];
+    const matches = merged(
+      { book: bookMatches.slice(0, BOOK_MAX), manual: manualMatches.slice(0, MANUAL_MAX) },
+      reading,
+    );
+    const ordered = [...references, ...matches, ...guesses];
 
     const isFirstWithAddress = (result: Result) => ordered.find(({ address }) => address === result.address) === result;
     return { results: ordered.filter(isFirstWithAddress), areGuesses: false };
@@ -75,8 +81,14 @@ export class Finder {
       .filter((passage) => nameOf(passage) === asCommand || isNamedIn(typed, nameOf(passage)))
       .sort((one, other) => nameOf(other).length - nameOf(one).length)
       .slice(0, REFERENCES_MAX)
-      .map(({ term, title, address }) => ({ term, title, address, match: 'name' }));
+      .map(({ term, title, address }) => ({ term, title, address, match: 'name', score: Infinity }));
   }
+}
+
+/** The results of both parts in one list, the best first. */
+function merged(results: Record<Part, Result[]>, reading: Part): Result[] {
+  const scoreOf = (result: Result) => result.score * (results[reading].includes(result) ? OWN_PART_FACTOR : 1);
+  return [...results.book, ...results.manual].sort((one, other) => scoreOf(other) - scoreOf(one));
 }
 
 /** The name that a heading of the reference defines. An option's heading also has its value: `--data <DIR>`. */

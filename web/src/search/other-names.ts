@@ -1,6 +1,6 @@
 /**
- * What other systems, papers and courses call the things that the book explains. Each key is a term of the book's
- * index.
+ * What other systems, papers and courses call the things that kv's pages explain. Each key is a term of the book's
+ * index, or a heading of the manual.
  */
 export const OTHER_NAMES: Record<string, string[]> = {
   Replication: ['replication factor', 'RF', 'number of copies', 'masterless', 'multi-master', 'Dynamo-style'],
@@ -51,4 +51,12 @@ export const OTHER_NAMES: Record<string, string[]> = {
   Checksum: ['CRC'],
   'CAP theorem': ['PACELC', 'AP vs CP', 'partition tolerance', 'netsplit'],
   'Fault injection': ['Jepsen', 'chaos testing'],
+
+  'Lost password': ['forgot password', 'reset password', 'locked out'],
+  'Lost majority': ['lost quorum', 'disaster recovery'],
+  'Let a key expire': ['TTL', 'time to live'],
+  'Set the memory budget': ['out of memory', 'OOM'],
+  'Clients on other machines': ['enable TLS', 'remote access'],
+  Users: ['authentication', 'authorization', 'permissions', 'RBAC'],
+  Performance: ['benchmark', 'throughput'],
 };

@@ -9,11 +9,14 @@ export interface Passage {
   address: string;
   /** The further terms that a section of the book introduces. */
   otherTerms?: string[];
-  /** The words on a stage that the section explains. */
+  /** In the book, the words on a stage that the section explains. In the manual, the texts of the links to it. */
   labels?: string[];
-  /** Plain text. In the book, each paragraph is on a line. */
+  /** Plain text, exactly as the page shows it, with each paragraph on a line. */
   text: string;
 }
 
+/** The two parts of the site that are searched. */
+export type Part = 'book' | 'manual';
+
 /** The files with the passages, relative to the root of the site. Only the book's is kept offline from the start. */
-export const FILES = { book: 'book/search.json', manual: 'manual/search.json' };
+export const FILES: Record<Part, string> = { book: 'book/search.json', manual: 'manual/search.json' };

@@ -7,10 +7,13 @@ import { readChapter } from '../book/outline';
 import { play } from '../book/play';
 import { passagesOfBook, TOPICS } from '../book/topics';
 import { passagesOf, readManual } from '../manual/manual';
+import { markdown } from '../manual/markdown';
 import { anchorOf } from '../state/anchor';
 import { ENTRIES } from '../state/course';
 import { Finder } from './finder';
 import { OTHER_NAMES } from './other-names';
+import type { Part } from './passage';
+import { quoteOf } from './quote';
 import { TextIndex } from './text-index';
 
 const read = (path: string) => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
@@ -21,8 +24,9 @@ const played = new Map(lessons.map(([path, text]) => [path, play(core, path, tex
 const chapters = [...readLessons('md')].map(([path, text]) => readChapter(path, text, played));
 
 const book = await TextIndex.of(passagesOfBook(chapters));
-const finder = new Finder(book, await TextIndex.of(passagesOf(readManual(readDocuments()))));
-const search = (query: string) => finder.find(query);
+const manual = readManual(readDocuments());
+const finder = new Finder(book, await TextIndex.of(passagesOf(manual)));
+const search = (query: string) => finder.find(query, 'book');
 
 /** The name of the section that a query finds first. For any other page, its title. */
 function firstSection(query: string): string | undefined {
@@ -72,6 +76,10 @@ test.each([
   ['gosip protocl', 'gossip'],
   ['what are bloom filtres good for', 'bloom'],
   ['compac', 'tables'],
+  ['vector', 'vectors'],
+  ['vector clok', 'vectors'],
+  ['reed repair', 'repair'],
+  ['mem table', 'tables'],
   ['why read repair if replicas sync anyway', 'repair'],
   ['create key after delete', 'tombstone'],
   ['Who decides what is to be considered the "latest"?', 'clocks'],
@@ -96,22 +104,66 @@ test.each([
   expect(search(query).results[0]?.address).toContain(`manual/${address}`);
 });
 
-test('the manual follows the book, and always has room', () => {
-  const isManual = search('quorum').results.map(({ address }) => address.startsWith('manual/'));
-  expect(isManual).toEqual([false, false, false, false, false, true, true, true, true]);
+test.each([
+  ['back up', 'backup/'],
+  ['start three nodes', 'tutorial/#start-three-nodes'],
+  ['how do I replace a machine', 'replace/#replace-a-machine'],
+  ['disk full', 'runbook/#full-disk'],
+  ['install', 'install/'],
+  ['how to run on k8s', 'kubernetes/'],
+  ['migrate from etcd', 'from-etcd/'],
+  ['web socket', 'socket/'],
+  ['shut down a node', 'cluster/#stop-a-node'],
+  ['grade homework', 'challenges/#set-homework'],
+])('"%s" is a task, and leads to %s first from anywhere', (query, address) => {
+  for (const part of ['book', 'manual'] as const) {
+    expect(finder.find(query, part).results[0]?.address, part).toBe(`manual/${address}`);
+  }
+});
 
-  const { results } = search('how do I replace a machine');
-  expect(results.find(({ address }) => address.startsWith('manual/'))?.address).toContain('manual/replace/');
+test('where both parts have an answer, the one that the reader is in comes first, and the other has room', () => {
+  const addressesFrom = (part: Part) => finder.find('add a node', part).results.map(({ address }) => address);
+  const why = 'replication/#join';
+  const how = 'manual/cluster/#add-a-node';
+
+  expect(addressesFrom('book')[0]).toBe(why);
+  expect(addressesFrom('book')).toContain(how);
+  expect(addressesFrom('manual')[0]).toBe(how);
+  expect(addressesFrom('manual')).toContain(why);
+});
+
+test('a link leads to its quote, unless an earlier section of the page has the same text', () => {
+  const passage = (address: string, text: string) => ({ term: '', title: '', address, text });
+  const all = [
+    passage('a/', 'Stop it.'),
+    passage('a/#one', 'Read-only, n1 & n2.\nstop it.'),
+    passage('b/', 'Stop it.'),
+  ];
+
+  expect(quoteOf('Read-only, n1 & n2.', all[1]!, all).directive).toBe(':~:text=Read%2Donly%2C%20n1%20%26%20n2.');
+  expect(quoteOf('stop it.', all[1]!, all).directive).toBe('');
+  expect(quoteOf('Stop it.', all[2]!, all).directive).toBe('#:~:text=Stop%20it.');
+});
+
+test('the text of each section of the manual is on its page, so that a browser can find any quote', () => {
+  for (const { html, sections, folder } of manual.pages) {
+    const shown = markdown.utils.unescapeAll(
+      html.replace(/<.*?>/g, '').replaceAll('\n', ' ').replaceAll('\\', '&#92;'),
+    );
+    const paragraphs = sections.flatMap(({ text }) => text.split('\n'));
+    const missing = paragraphs.filter((paragraph) => !shown.includes(paragraph));
+    expect(missing, folder).toEqual([]);
+  }
 });
 
 test('a question gets the sentences that answer it, and a plain term does not', () => {
   const [answer] = search('why use a Merkle tree and not a list of hashes').results;
-  expect(answer?.excerpt).toMatch(/^Why a tree, and not a list of hashes\? To compare two lists/);
+  expect(answer?.quote?.text).toMatch(/^Why a tree, and not a list of hashes\? To compare two lists/);
 
   // The best sentence begins with a pronoun, which the one before it explains.
-  expect(search('what needs nobody to resolve conflicts').results[0]?.excerpt).toMatch(/^A CRDT is/);
+  expect(search('what needs nobody to resolve conflicts').results[0]?.quote?.text).toMatch(/^A CRDT is/);
 
-  expect(search('merkle tree').results[0]?.excerpt).toBeUndefined();
+  expect(search('merkle tree').results[0]?.quote?.text).toBeUndefined();
 });
 
 test('nothing is found for nothing, or for nonsense', () => {
@@ -121,18 +173,18 @@ test('nothing is found for nothing, or for nonsense', () => {
 test('a topic that the book lacks has no match, however common its words are', () => {
   const withoutManual = new Finder(book, undefined);
   for (const query of ['two-phase commit', 'byzantine failure', 'B-tree', 'hunt']) {
-    expect(withoutManual.find(query).areGuesses, query).toBe(true);
+    expect(withoutManual.find(query, 'book').areGuesses, query).toBe(true);
   }
 });
 
-test('each other name belongs to a term of the book, and finds its section', () => {
+test('each other name belongs to a term of the book or a heading of the manual, and finds its section', () => {
   for (const [term, names] of Object.entries(OTHER_NAMES)) {
     const entry = ENTRIES.find(({ terms }) => terms.includes(term));
-    expect(entry, term).toBeDefined();
 
     for (const name of names) {
-      const titles = search(name).results.map(({ title }) => title);
-      expect(titles.slice(0, 2), name).toContain(entry!.title);
+      const firstTwo = finder.find(name, entry ? 'book' : 'manual').results.slice(0, 2);
+      const isFound = firstTwo.some((result) => (entry ? result.title === entry.title : result.term === term));
+      expect(isFound, `${name} finds ${term}`).toBe(true);
     }
   }
 });

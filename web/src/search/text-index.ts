@@ -1,10 +1,10 @@
 /**
- * Finds passages, the sections of the book or of the manual, by the words of a learner's question. The book and the
+ * Finds passages, the sections of the book or of the manual, by the words of a reader's question. The book and the
  * manual each have such an index. MiniSearch looks up single words by their stems, and this file ranks the results.
  *
- * Each word of a query has a "weight", which is higher the rarer the word is. A passage of the book also has "names":
- * the technical terms that it introduces, and their synonyms. A passage matches in one of three ways:
- * - `name`: the query contains one of its names, whatever else it says.
+ * Each word of a query has a "weight", which is higher the rarer the word is. A passage has "names": its heading, the
+ * technical terms that it introduces, and their synonyms. A passage matches in one of three ways:
+ * - `name`: the query contains a name from the book, whatever else it says.
  * - `text`: the words that the passage has make up most of the query's weight.
  * - `guess`: the passage has only some of the words.
  */
@@ -14,20 +14,24 @@ import { capitalized } from '../state/format';
 import { excerptOf, weightOf, type Sought } from './excerpt';
 import { OTHER_NAMES } from './other-names';
 import type { Passage } from './passage';
+import { quoteOf, type Quote } from './quote';
 import { split, stemOf, stemsOf } from './words';
 
+type Place = Pick<Passage, 'term' | 'title' | 'address'>;
+
 /** A passage that was found, under the term that fits the query best. */
-export interface Result extends Pick<Passage, 'term' | 'title' | 'address'> {
+export interface Result extends Place {
   match: 'name' | 'text' | 'guess';
+  /** Higher is better. It does not depend on the size of the index, so results of the book and the manual compare. */
+  score: number;
   /** The sentences that come closest to the query. Absent if the query only names a topic. */
-  excerpt?: string | undefined;
+  quote?: Quote | undefined;
 }
 
 /** A passage that has a word of a query. */
 interface Candidate {
   passage: Passage;
-  score: number;
-  /** Whether the query says more than just a name of the passage. Only then does the result get an excerpt. */
+  /** Whether the query says more than just a name of the passage. Only then does the result get a quote. */
   isQuestion: boolean;
   result: Result;
 }
@@ -37,6 +41,14 @@ interface Name {
   stems: string[];
   /** The term of the book that it stands for. */
   term: string;
+}
+
+/** A name of which a query has some words, or all. */
+interface NameInQuery {
+  term: string;
+  /** The weight of those words, and less unless they are the whole name. */
+  weight: number;
+  isWhole: boolean;
 }
 
 /** A word of a query. Its weight is its inverse document frequency. */
@@ -62,13 +74,31 @@ const PRODUCT_WEIGHT = 0.2;
  * query's weight gets half of the bonus.
  */
 const NAME_BONUS = 3;
+/** What a heading may say and a query need not, as in "Monitor a cluster" and "Install kv". */
+const IMPLIED = / (a cluster|kv)$/;
+/** Factors for the scores of passages, by their addresses. The first that fits applies. */
+const IMPORTANCE = [
+  // These pages are about the code, or only list others. They have the words of all pages, and few readers want them.
+  {
+    address: /^manual\/(#|tour|architecture|changelog|contributing|testing|release|reference\/test-report)/,
+    factor: 0.4,
+  },
+  // A row of a table has only a sentence.
+  { address: /#row-/, factor: 0.4 },
+  // These sections repeat general tasks for one kind of deployment.
+  { address: /^manual\/(kubernetes|three-hosts|from-etcd|five-systems)\/#/, factor: 0.7 },
+  // A whole page or chapter.
+  { address: /\/$/, factor: 1.5 },
+];
 /** The most words of a query that are looked up. */
 const WORDS_MAX = 30;
 /** How many of the best passages are read sentence by sentence, and returned. */
 const RESULTS_MAX = 12;
 /** How many letters a word needs before one typo is assumed in it, and before two are. */
-const ONE_TYPO_LENGTH_MIN = 5;
+const ONE_TYPO_LENGTH_MIN = 4;
 const TWO_TYPOS_LENGTH_MIN = 9;
+/** A word that is the whole query needs more, because no other word can show that the correction is wrong. */
+const LONE_TYPO_LENGTH_MIN = 5;
 
 export class TextIndex {
   readonly #index = new MiniSearch({
@@ -108,10 +138,10 @@ export class TextIndex {
 
     // A passage that answers a question has its words close together, and not scattered over a long section. So the
     // score grows with the share of the query that is found in the best excerpt.
-    for (const candidate of best) {
-      const excerpt = excerptOf(candidate.passage.text, words);
-      candidate.score *= 1 + (excerpt?.weight ?? 0) / weightOf(words);
-      if (candidate.isQuestion) candidate.result.excerpt = excerpt?.text;
+    for (const { passage, isQuestion, result } of best) {
+      const excerpt = excerptOf(passage.text, words);
+      result.score *= 1 + (excerpt?.weight ?? 0) / weightOf(words);
+      if (excerpt && isQuestion) result.quote = quoteOf(excerpt.text, passage, this.passages);
     }
     return best.sort(byScore).map(({ result }) => result);
   }
@@ -121,28 +151,33 @@ export class TextIndex {
     const passage = this.passages[id]!;
     const queryWeight = weightOf(words);
     const share = weightOf(words.filter(({ scores }) => scores.has(id))) / queryWeight;
-    const nameInQuery = bestName(this.#names[id]!, words);
-    const nameWeight = nameInQuery?.weight ?? 0;
+    const name = closestName(this.#names[id]!, words);
+    const wholeName = name?.isWhole ? name : undefined;
+    const nameWeight = wholeName?.weight ?? 0;
 
+    // A heading of the manual is an ordinary word, such as "Limits", and makes no match by itself.
+    const isTerm = passage.otherTerms !== undefined;
     let match: Result['match'] = share >= MATCHING_SHARE ? 'text' : 'guess';
-    if (nameInQuery && nameWeight >= Math.min(NAME_SHARE * queryWeight, NAME_WEIGHT)) match = 'name';
+    if (isTerm && nameWeight >= Math.min(NAME_SHARE * queryWeight, NAME_WEIGHT)) match = 'name';
 
-    const textScore = words.reduce((sum, { scores }) => sum + (scores.get(id) ?? 0), 0);
-    const nameFactor = 1 + (NAME_BONUS * nameWeight) / queryWeight;
+    const textScore = words.reduce((sum, { scores }) => sum + (scores.get(id) ?? 0), 0) / queryWeight;
+    const nameFactor = 1 + (NAME_BONUS * (name?.weight ?? 0)) / queryWeight;
+    // The root keeps a passage that only repeats a word from beating the one that is named after it.
+    const score = Math.sqrt(textScore) * share * nameFactor * importanceOf(passage);
     return {
       passage,
-      score: textScore * share * nameFactor * importanceOf(passage),
       isQuestion: words.length > 1 && nameWeight < queryWeight,
-      result: resultOf(passage, nameInQuery?.term ?? passage.term, match),
+      result: { ...placeOf(passage, wholeName?.term ?? passage.term), match, score },
     };
   }
 
   /** Looks up each word of a query, and gives it its weight. Words without a stem are ignored. */
   #wordsOf(query: string): QueryWord[] {
-    const typed = [...new Set(split(query))].filter((word) => stemOf(word) !== null).slice(0, WORDS_MAX);
+    const meaningful = split(query).filter((word) => stemOf(word) !== null);
+    const typed = [...new Set(this.#joinCompounds(meaningful.slice(0, WORDS_MAX)))];
 
     return typed.map((word, place) => {
-      const hits = this.#lookUp(word, { isLast: place === typed.length - 1 });
+      const hits = this.#lookUp(word, { isLast: place === typed.length - 1, isAlone: typed.length === 1 });
       const rarity = Math.log(1 + this.passages.length / Math.max(hits.length, 1));
       return {
         // The stems that the index has matched. They differ from the typed word if it was completed or corrected.
@@ -153,14 +188,26 @@ export class TextIndex {
     });
   }
 
+  /** Joins the neighbours that a name has as one word, such as "web socket". */
+  #joinCompounds(words: string[]): string[] {
+    const joined: string[] = [];
+    for (const word of words) {
+      const compound = joined.at(-1)?.concat(word);
+      if (compound && this.#index.search(compound, { fields: ['names'] }).length > 0) joined.splice(-1, 1, compound);
+      else joined.push(word);
+    }
+    return joined;
+  }
+
   /** Finds the passages with a word. Only if there are none does the word count as unfinished, or else as mistyped. */
-  #lookUp(word: string, { isLast }: { isLast: boolean }) {
+  #lookUp(word: string, { isLast, isAlone }: { isLast: boolean; isAlone: boolean }) {
     const exact = this.#index.search(word);
     if (exact.length > 0) return exact;
 
     // Only the last word of the query can be one that the learner is still typing.
     const completed = isLast ? this.#index.search(word, { prefix: true }) : [];
-    if (completed.length > 0 || word.length < ONE_TYPO_LENGTH_MIN) return completed;
+    const lengthMin = isAlone ? LONE_TYPO_LENGTH_MIN : ONE_TYPO_LENGTH_MIN;
+    if (completed.length > 0 || word.length < lengthMin) return completed;
     return this.#lookUpMistyped(word);
   }
 
@@ -182,47 +229,43 @@ function spellingsOf({ term, otherTerms = [] }: Passage): string[] {
   return [term, ...otherTerms].flatMap((own) => [own, ...(OTHER_NAMES[own] ?? [])]);
 }
 
-/**
- * The names of a passage of the book. A passage of the manual has no `otherTerms`, and gets no names: its heading is an
- * ordinary word, such as "Limits".
- */
-function namesOf({ term, otherTerms }: Passage): Name[] {
-  if (otherTerms === undefined) return [];
-
+function namesOf({ term, otherTerms = [] }: Passage): Name[] {
   return [term, ...otherTerms].flatMap((own) => {
     const spellings = [own, ...(OTHER_NAMES[own] ?? [])];
-    return spellings.map((spelling) => ({ stems: stemsOf(spelling), term: own }));
+    return spellings.map((spelling) => ({ stems: stemsOf(spelling.replace(IMPLIED, '')), term: own }));
   });
 }
 
-/** Of the names whose words are all in the query, the one that explains most of it. */
-function bestName(names: Name[], words: QueryWord[]): { term: string; weight: number } | undefined {
-  let best: { term: string; weight: number } | undefined;
+/** The name that explains most of a query. */
+function closestName(names: Name[], words: QueryWord[]): NameInQuery | undefined {
+  let closest: NameInQuery | undefined;
 
   for (const { stems, term } of names) {
-    const isInQuery = stems.every((stem) => words.some((word) => word.stems.has(stem)));
-    const weight = weightOf(words.filter((word) => stems.some((stem) => word.stems.has(stem))));
-    if (isInQuery && weight > (best?.weight ?? 0)) best = { term, weight };
+    const typedStems = stems.filter((stem) => words.some((word) => word.stems.has(stem)));
+    if (typedStems.length === 0) continue;
+
+    // The words that the query lacks count against a name: "vector" is closer to "Version vector" than to "Version
+    // vector pruning".
+    const typedShare = typedStems.length / stems.length;
+    const naming = words.filter((word) => stems.some((stem) => word.stems.has(stem)));
+    const weight = weightOf(naming) * typedShare ** 2;
+    if (weight > (closest?.weight ?? 0)) closest = { term, weight, isWhole: typedShare === 1 };
   }
-  return best;
+  return closest;
 }
 
 function byScore(one: Candidate, other: Candidate): number {
-  return other.score - one.score;
+  return other.result.score - one.result.score;
 }
 
-/** A factor for the score: a whole page counts for more than a section, and that for more than a row of a table. */
-function importanceOf({ address }: Passage): number {
-  if (!address.includes('#')) return 1.5;
-  return address.includes('#row-') ? 0.5 : 1;
+function importanceOf(passage: Passage): number {
+  return IMPORTANCE.find(({ address }) => address.test(passage.address))?.factor ?? 1;
 }
 
-/** The result for a passage that was found under `term`. A term other than the heading has an anchor of its own. */
-function resultOf(passage: Passage, term: string, match: Result['match']): Result {
-  if (term === passage.term) return { term, title: passage.title, address: passage.address, match };
-
-  const address = passage.address.replace(/#.*/, `#${anchorOf(term)}`);
-  return { term: capitalized(term), title: passage.title, address, match };
+/** The place of a passage that was found under `term`. A term other than the heading has an anchor of its own. */
+function placeOf({ term: heading, title, address }: Passage, term: string): Place {
+  if (term === heading) return { term, title, address };
+  return { term: capitalized(term), title, address: address.replace(/#.*/, `#${anchorOf(term)}`) };
 }
 
 /** The variants of a word in which two neighbouring letters are swapped: "aft" gives "fat" and "atf". */

@@ -18,7 +18,26 @@ const SYNONYMS = [
   'even uniform balanced',
   'space usage',
   'resurface resurrect reappear',
+  'kubernetes k8s',
+  'container docker',
+  'tls ssl https',
+  'memory ram',
+  'lifetime ttl',
+  'transaction txn',
+  'move migrate migration',
+  'stop shutdown',
+  'forget forgot forgotten',
 ];
+
+/** Verbs of two words, by the nouns that they count as. */
+const VERBS_OF_NOUNS = Object.entries({
+  backup: /\bback(s|ed|ing)? up\b/g,
+  rollback: /\broll(s|ed|ing)? back\b/g,
+  failover: /\bfail(s|ed|ing)? over\b/g,
+  timeout: /\btim(e|es|ed|ing) out\b/g,
+  shutdown: /\bshut(s|ting)? down\b/g,
+  setup: /\bset(s|ting)? up\b/g,
+});
 
 /** For the stem of each synonym, the stem of the first word in its group. */
 const CANONICAL = new Map(
@@ -30,7 +49,9 @@ const CANONICAL = new Map(
 
 /** Splits a text into words. A name such as `read_quorum` has two. */
 export function split(text: string): string[] {
-  return text.toLowerCase().match(/[\p{L}\p{N}]+/gu) ?? [];
+  let joined = text.toLowerCase();
+  for (const [noun, verb] of VERBS_OF_NOUNS) joined = joined.replace(verb, noun);
+  return joined.match(/[\p{L}\p{N}]+/gu) ?? [];
 }
 
 /** The stem of a word by Porter's algorithm, in American spelling. Null for a filler, and for the name of a server. */
