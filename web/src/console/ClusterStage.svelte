@@ -2,7 +2,6 @@
   // Real nodes on the playground's stage, with the state of each keyspace above them, and the findings below.
   import type { Snippet } from 'svelte';
   import Findings from '../health/Findings.svelte';
-  import Outcome from '../playground/Outcome.svelte';
   import type { Hand } from '../stage/acts';
   import Stage from '../stage/Stage.svelte';
   import type { Cluster } from './cluster.svelte';
@@ -11,6 +10,8 @@
   import KeyspaceHealth from './KeyspaceHealth.svelte';
   import { pictureOf } from './picture';
   import type { Moment } from './recording';
+  import { describeLoad, describeMembers } from './request-sentences';
+  import { sampleOf } from './samples';
 
   interface Props {
     cluster: Cluster;
@@ -35,6 +36,16 @@
   const isOutdated = $derived(isOld && isLive);
   /** The name of the first node that is stopped in the playground, if any. */
   const stoppedNode = $derived(shown.topology.members.find(({ name }) => gateway?.nodes[name] === 'stopped')?.name);
+
+  const load = $derived(
+    isLive && gateway?.load.per_second ? describeLoad(gateway.measured, gateway.load.keyspace) : null,
+  );
+  /** What the members have counted. Failures are always told, because a finding may rest on them. */
+  const atMembers = $derived.by(() => {
+    const sample = sampleOf(shown);
+    const hasRoom = !load && findings.length === 0;
+    return !isOutdated && (sample.failed > 0 || hasRoom) ? describeMembers(sample) : '';
+  });
 </script>
 
 <div role="status">
@@ -61,9 +72,8 @@
     <span class="headline" role="heading" aria-level="2">
       {isOutdated ? 'The present state is unknown.' : headline}
     </span>
-    {#if isLive && gateway?.load.per_second}
-      <Outcome recent={gateway.measured} keyspace={gateway.load.keyspace} hasLoad={false} />
-    {/if}
+    {atMembers}
+    {#if load}{load.text} <b class="harm">{load.harm}</b>{/if}
     {#if isLive && stoppedNode}
       <span class="good">Click {stoppedNode} to start it again.</span>
     {:else if isLive && gateway && cluster.acts.length === 0}

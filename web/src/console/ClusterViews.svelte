@@ -12,6 +12,7 @@
   import type { Keyspace } from './keys';
   import Keys from './Keys.svelte';
   import Members from './Members.svelte';
+  import type { OpenKeys } from './open-keys.svelte';
   import { ringOf } from './picture';
   import type { Moment } from './recording';
 
@@ -19,13 +20,14 @@
     cluster: Cluster;
     shown: Moment;
     keyspace: Keyspace;
+    openKeys: OpenKeys;
     /** The view that the user has chosen, if any. */
     chosen: ViewName | undefined;
     inspect: (member: number) => void;
     /** Plans the addition of a member. Undefined while a file or a past moment is shown. */
     add: (() => void) | undefined;
   }
-  let { cluster, shown, keyspace, chosen = $bindable(), inspect, add }: Props = $props();
+  let { cluster, shown, keyspace, openKeys, chosen = $bindable(), inspect, add }: Props = $props();
 
   const views = $derived<ViewName[]>(
     cluster.isLive ? ['Ring', 'Members', 'Keys', 'Events'] : ['Ring', 'Members', 'Events'],
@@ -65,10 +67,10 @@
     </section>
   {/if}
 
-  <!-- The view of the keys is hidden instead of removed, so that an edit survives a look at another view. -->
+  <!-- The view of the keys is hidden instead of removed, so that its search survives a look at another view. -->
   {#if !cluster.file}
     <section class="scrolling" hidden={view !== 'Keys'} aria-label="Keys">
-      {#key keyspace}<Keys {cluster} {keyspace} isOpen={view === 'Keys'} />{/key}
+      {#key keyspace}<Keys {cluster} {keyspace} {openKeys} isOpen={view === 'Keys'} />{/key}
     </section>
   {/if}
 </ViewTabs>

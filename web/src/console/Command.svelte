@@ -2,10 +2,15 @@
   // The command that does the same as a button. One click selects all of it.
   import { shellWord } from './format';
 
-  const { words }: { words: (string | Uint8Array)[] } = $props();
+  interface Props {
+    words: (string | Uint8Array)[];
+    /** Whether the command takes its value from a file. */
+    readsFile?: boolean;
+  }
+  const { words, readsFile = false }: Props = $props();
 </script>
 
-<code>kv {words.map(shellWord).join(' ')}</code>
+<code>kv {words.map(shellWord).join(' ')}{readsFile ? ' < FILE' : ''}</code>
 
 <style>
   code {

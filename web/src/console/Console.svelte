@@ -12,16 +12,20 @@
   import SourceSwitch from '../playground/SourceSwitch.svelte';
   import Terminal from '../playground/Terminal.svelte';
   import Toolbar from '../playground/Toolbar.svelte';
+  import { count } from '../state/format';
   import { tabAddress, TABS, type Tab } from '../state/tabs';
   import { Cluster } from './cluster.svelte';
   import ClusterStage from './ClusterStage.svelte';
   import ClusterViews, { type ViewName } from './ClusterViews.svelte';
+  import Confirmation from './Confirmation.svelte';
   import { textOf } from './format';
   import { handOf } from './hand';
   import Inspector from './Inspector.svelte';
   import LastHour from './LastHour.svelte';
   import LoginOrHelp from './LoginOrHelp.svelte';
+  import { stayingMembers } from './losses';
   import MemberChange, { type Change } from './MemberChange.svelte';
+  import { OpenKeys } from './open-keys.svelte';
   import Proposal from './Proposal.svelte';
   import ReportButtons from './ReportButtons.svelte';
   import SettingsColumn from './SettingsColumn.svelte';
@@ -42,8 +46,6 @@
   let inspected = $state<string[]>([]);
   /** The change of members whose dialog is open. */
   let change = $state<Change | null>(null);
-  /** Whether `kv play` is starting a node. */
-  let isAdding = $state(false);
 
   const settings = new Settings(cluster, () => keyspace);
   /** Keeps the error of the user's last act. */
@@ -51,15 +53,21 @@
   /** Carries out the clicks on servers and cables, which are the nodes and links in the picture of the cluster. */
   const hand = handOf(cluster, attempt, inspect);
 
-  // The next user must see neither the output nor the proposed settings of the previous one. Reading the token makes a
-  // new shell whenever the user changes.
+  /** Stays the same if a user logs in again after the token has expired. */
+  const user = $derived(cluster.login?.user || cluster.login?.token);
+
+  // The next user must see neither the output, the edits nor the proposed settings of the previous one. Reading `user`
+  // makes each of them anew whenever the user changes.
   const shell = $derived.by(() => {
-    void cluster.userToken;
+    void user;
     return new Shell(cluster, settings);
   });
+  const openKeys = $derived.by(() => {
+    void user;
+    return new OpenKeys(cluster);
+  });
   $effect(() => {
-    // Reading these two makes the effect run again whenever one of them changes.
-    void [cluster.userToken, isLive];
+    void [user, isLive];
     untrack(() => settings.cancel());
   });
 
@@ -75,7 +83,7 @@
 
   /** The line below the stage. A proposal shows its error in its own panel. */
   const notice = $derived.by(() => {
-    if (isAdding) return 'A new node is starting…';
+    if (cluster.nodesToStart > 0) return `Starting ${count(cluster.nodesToStart, 'new node')}…`;
     return settings.proposal ? '' : attempt.error;
   });
 
@@ -116,12 +124,21 @@
     shell.run(words, keyspace);
   }
 
-  async function startNode() {
-    isAdding = true;
-    await attempt.run(() => cluster.startNode());
-    isAdding = false;
+  function startNode() {
+    void attempt.run(() => cluster.startNode());
+  }
+
+  async function logOut() {
+    if (await openKeys.mayDiscardAll()) await cluster.connect(null);
+  }
+
+  /** Lets the browser ask before an edit is lost with the page. */
+  function onbeforeunload(event: BeforeUnloadEvent) {
+    if (openKeys.hasUnsavedEdit) event.preventDefault();
   }
 </script>
+
+<svelte:window {onbeforeunload} />
 
 {#snippet header()}
   <Header root={siteAddress} current={gateway ? 'Playground' : 'Console'}>
@@ -134,9 +151,7 @@
         {#if cluster.ageS >= 2 || cluster.isOld}<span class:bad={cluster.isOld}>{cluster.ageS} s ago</span>{/if}
       {/if}
     </span>
-    {#if cluster.latest && cluster.userToken}<button class="link" onclick={() => cluster.connect(null)}>
-        Log out
-      </button>{/if}
+    {#if cluster.latest && cluster.login}<button class="link" onclick={logOut}>Log out</button>{/if}
   </Header>
 {/snippet}
 
@@ -145,8 +160,8 @@
   <Toolbar
     current={tab}
     choose={switchTab}
-    members={shown.topology.members.filter(({ leaving }) => !leaving).map(({ name }) => name)}
-    add={isLive && !isAdding ? add : undefined}
+    members={stayingMembers(shown.topology)}
+    add={isLive ? add : undefined}
     remove={isLive ? planRemoval : undefined} />
   <ReportButtons {cluster} page={siteAddress} />
 {/snippet}
@@ -185,6 +200,7 @@
     {cluster}
     {shown}
     {keyspace}
+    {openKeys}
     bind:chosen={view}
     inspect={(server) => inspect({ server })}
     add={isLive ? planAddition : undefined} />
@@ -192,13 +208,15 @@
 
 {#snippet commands()}
   {#key shell}
-    <Terminal
-      printed={shell.printed}
-      isWaiting={shell.running > 0}
-      {keyspace}
-      key={lastKeyAsText}
-      prefix="t"
-      run={runCommand} />
+    <div class="terminal" onpaste={(event) => shell.checkPaste(event)}>
+      <Terminal
+        printed={shell.printed}
+        isWaiting={shell.running > 0}
+        {keyspace}
+        key={lastKeyAsText}
+        prefix="t"
+        run={runCommand} />
+    </div>
   {/key}
 {/snippet}
 
@@ -214,6 +232,7 @@
       : undefined}
     {waiting}
     {keyspace} />
+  <Confirmation />
 </div>
 
 <style>
@@ -227,6 +246,9 @@
   }
   .editing {
     --views: 40fr;
+  }
+  .terminal {
+    display: contents;
   }
   .source {
     flex: auto;

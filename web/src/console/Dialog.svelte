@@ -1,16 +1,26 @@
 <script lang="ts">
   // A modal dialog that is open for as long as it exists.
   import type { Snippet } from 'svelte';
+  import { layer } from './layers';
 
-  const { title, close, children }: { title: string; close: () => void; children: Snippet } = $props();
-  let dialog: HTMLDialogElement;
-  $effect(() => dialog.showModal());
+  interface Props {
+    title: string;
+    closeLabel?: string;
+    close: () => void;
+    children: Snippet;
+  }
+  const { title, closeLabel = 'Close', close, children }: Props = $props();
 </script>
 
-<dialog class="stack" aria-label={title} bind:this={dialog} onclose={close}>
+<dialog
+  class="stack"
+  aria-label={title}
+  onclose={close}
+  {@attach layer(() => close())}
+  {@attach (dialog) => dialog.showModal()}>
   <div class="row">
     <h2 class="grow">{title}</h2>
-    <button class="plain-button" onclick={() => dialog.close()}>Close</button>
+    <button class="plain-button" onclick={close}>{closeLabel}</button>
   </div>
   {@render children()}
 </dialog>

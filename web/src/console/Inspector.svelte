@@ -2,11 +2,11 @@
   // A panel on the stage, about the member or the link that the user has selected.
   import Findings from '../health/Findings.svelte';
   import { ACTS, type Hand, type Verb } from '../stage/acts';
-  import { holdFocus } from '../state/focus';
   import CableDelays from './CableDelays.svelte';
   import type { Cluster } from './cluster.svelte';
   import Command from './Command.svelte';
   import { duration } from './format';
+  import { layer } from './layers';
   import type { Change } from './MemberChange.svelte';
   import type { Moment } from './recording';
 
@@ -61,13 +61,12 @@
 
 {#if !memberIndexes.includes(-1)}
   {@const name = selected[0]!}
-  <!-- svelte-ignore a11y_no_noninteractive_element_interactions (Escape closes it) -->
   <section
     class="panel"
     aria-label="Inspector"
     tabindex="-1"
-    onkeydown={({ key }) => key === 'Escape' && close()}
-    {@attach holdFocus}>
+    {@attach layer(() => close())}
+    {@attach (panel) => panel.focus({ preventScroll: true })}>
     <header>
       <h2>{selected.length > 1 ? `The cable between ${selected.join(' and ')}` : name}</h2>
       <button class="link" onclick={close}>Close</button>

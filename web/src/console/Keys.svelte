@@ -7,10 +7,18 @@
   import type { Cluster } from './cluster.svelte';
   import { preview, timeOf } from './format';
   import KeyEditor from './KeyEditor.svelte';
-  import { list, type Bytes, type Keyspace, type Listed } from './keys';
+  import { areSameBytes, list, type Keyspace, type Listed } from './keys';
+  import type { OpenKeys } from './open-keys.svelte';
   import AttemptError from './AttemptError.svelte';
 
-  const { cluster, keyspace, isOpen }: { cluster: Cluster; keyspace: Keyspace; isOpen: boolean } = $props();
+  interface Props {
+    cluster: Cluster;
+    keyspace: Keyspace;
+    openKeys: OpenKeys;
+    /** Whether this view is the one that is shown. */
+    isOpen: boolean;
+  }
+  const { cluster, keyspace, openKeys, isOpen }: Props = $props();
   const attempt = new Attempt();
 
   /** The keys that have been listed so far. */
@@ -27,13 +35,12 @@
   const PAGE_SIZE = 50;
   let prefix = $state('');
   let found = $state.raw<Found | null>(null);
-  /** The key that is open in the editor. It has `values` only if the user has picked it from the list. */
-  let edited = $state.raw<{ keyspace: Keyspace; key: Bytes; values?: Bytes[] } | null>(null);
+  const edit = $derived(openKeys.edits[keyspace]);
 
-  // The search runs again whenever the prefix changes or the view opens. Reading `prefix` makes the effect depend on
-  // it, and `untrack` keeps it from depending on what `search` reads.
+  // The search runs again whenever the prefix changes, a key is written, or the view opens. Reading the first two makes
+  // the effect depend on them, and `untrack` keeps it from depending on what `search` reads.
   $effect(() => {
-    void prefix;
+    void [prefix, openKeys.writes];
     if (isOpen) untrack(() => search());
   });
 
@@ -73,7 +80,7 @@
   /** Opens the editor for the typed text, which now counts as a whole key. */
   function openTypedKey(event: SubmitEvent) {
     event.preventDefault();
-    edited = { keyspace, key: new TextEncoder().encode(prefix) };
+    void openKeys.open({ keyspace, key: new TextEncoder().encode(prefix) });
   }
 </script>
 
@@ -95,18 +102,18 @@
   {#if found}
     {@const { keys, cursor, isStale } = found}
     {@const listMore = () => search({ isStale, earlier: found })}
-    <ul class:short={edited} aria-label="Keys found">
+    <ul class:short={edit} aria-label="Keys found">
       {#each keys as { key, values }, index (index)}
-        {@const isEdited = String(key) === String(edited?.key)}
+        {@const isEdited = edit !== undefined && areSameBytes(key, edit.subject.key)}
         <li>
           <button
             aria-current={isEdited}
             {@attach (row) => {
               if (isEdited) scrollToRow(row);
             }}
-            onclick={() => (edited = { keyspace, key, values })}>
+            onclick={() => openKeys.open({ keyspace, key, listed: values[0] })}>
             <code>{preview(key)}</code>
-            <code class="value">{values.map(preview).join(' | ')}</code>
+            <code class="value">{values.map((value) => preview(value)).join(' | ')}</code>
             {#if values.length > 1}
               <b class="bad">{values.length} siblings</b>
             {:else}
@@ -123,8 +130,10 @@
     </p>
   {/if}
 
-  {#key edited}
-    {#if edited}<KeyEditor {cluster} subject={edited} changed={() => search()} />{/if}
+  {#key edit}
+    {#if edit}
+      <KeyEditor {edit} nodes={Object.keys(cluster.gateway?.nodes ?? {})} close={() => openKeys.close(edit)} />
+    {/if}
   {/key}
 </div>
 

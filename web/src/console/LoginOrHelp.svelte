@@ -2,7 +2,7 @@
   // What the console shows while it has no report: a login, an error, or how to get a cluster.
   import type { Snippet } from 'svelte';
   import { findConsole } from '../state/kv-play';
-  import { call } from './api';
+  import { call, canBeToken, session, type Login } from './api';
   import { Attempt } from './attempt.svelte';
   import type { Cluster, GatewayState } from './cluster.svelte';
   import { ACTS, type Verb } from '../stage/acts';
@@ -39,13 +39,22 @@
 
   function logIn(event: SubmitEvent) {
     event.preventDefault();
-    void attempt.run(async () => {
-      // Without a user, the field of the password holds a token.
-      const { token } = user
-        ? await call<{ token: string }>('v1/auth/login', 'POST', { user, password })
-        : { token: password.trim() };
-      await cluster.connect(token);
-    });
+    void attempt.run(async () => cluster.connect(await enteredLogin()));
+  }
+
+  async function enteredLogin(): Promise<Login> {
+    // A token that the node has refused must not come along with the next attempt.
+    session.login = null;
+
+    if (user) {
+      const { token } = await call<{ token: string }>('v1/auth/login', 'POST', { user, password });
+      return { user, token };
+    }
+
+    // Without a user, the field of the password holds a token.
+    const token = password.trim();
+    if (!canBeToken(token)) throw new Error('that is not a token; to log in with a password, enter its user, too');
+    return { user, token };
   }
 </script>
 

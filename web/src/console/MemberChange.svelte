@@ -19,6 +19,7 @@
   import Command from './Command.svelte';
   import Dialog from './Dialog.svelte';
   import AttemptError from './AttemptError.svelte';
+  import { lossByRemoval, membersInNoShard, stayingMembers } from './losses';
   import type { Report } from './recording';
 
   interface Plan {
@@ -70,6 +71,15 @@
   const isComplete = $derived.by(() => {
     if (latest.topology.progress) return false;
     return kind === 'add' ? diagnosisOf(addedName) !== undefined : diagnosisOf(name) === undefined;
+  });
+
+  /** What the cluster gives up with the member that leaves. The latest report may not list its successor yet. */
+  const loss = $derived.by(() => {
+    if (step !== 'remove') return '';
+
+    const members = new Set(stayingMembers(latest.topology));
+    if (addedName) members.add(addedName);
+    return lossByRemoval([...members], name, latest.topology.settings['replicas']!);
   });
 
   /** Under `kv play`, the main button starts a node, until the user types an address. */
@@ -153,7 +163,14 @@
 
 <Dialog title={{ add: 'Add a member', replace: `Replace ${name}`, remove: `Remove ${name}` }[kind]} {close}>
   <form class="stack" onsubmit={submit}>
-    {#if addedName}<p>{addedName} is a member now.</p>{/if}
+    {#if addedName}
+      <p>
+        {addedName} is a member now.
+        {#if kind === 'add' && membersInNoShard(latest.topology).includes(addedName)}
+          It is in no shard of causal, and stores none of those keys until you reshard.
+        {/if}
+      </p>
+    {/if}
     {#if step === 'add'}
       {#if hasGateway}
         <button type="button" class="main" disabled={attempt.isBusy} onclick={() => attempt.run(startNode)}>
@@ -165,8 +182,19 @@
       </p>
       <Command words={['node', '--listen', address || 'HOST:PORT']} />
       <div class="row" oninput={() => (plan = null)}>
-        <input class="grow" aria-label="Address" placeholder="HOST:PORT" required bind:value={address} />
-        <input class="grow" aria-label="Zone" placeholder="Its zone, for the plan" bind:value={zone} />
+        <input
+          class="grow"
+          aria-label="Address"
+          placeholder="HOST:PORT"
+          required
+          readonly={attempt.isBusy}
+          bind:value={address} />
+        <input
+          class="grow"
+          aria-label="Zone"
+          placeholder="Its zone, for the plan"
+          readonly={attempt.isBusy}
+          bind:value={zone} />
       </div>
     {:else if step === 'remove' && name === latest.seen_by && !hasGateway}
       <p>{name} serves this console. Use another member to see the end of its removal.</p>
@@ -193,6 +221,7 @@
           {/each}
         </tbody>
       </table>
+      {#if loss}<p class="problem">{loss}</p>{/if}
       {#if plan.warning}<p class="problem">{plan.warning}</p>{/if}
       {#if needsForce && hasLastCopies}
         <p class="problem">

@@ -4,6 +4,7 @@
   import { duration, perSecond } from './format';
   import { badgesOf } from './picture';
   import type { Moment } from './recording';
+  import { MEMBERS_PERIOD } from './request-sentences';
 
   interface Props {
     moment: Moment;
@@ -85,6 +86,7 @@
         {/each}
       </tbody>
     </table>
+    <p>Req/s and Sync p99 cover each member's last {MEMBERS_PERIOD}.</p>
   </div>
 </section>
 
@@ -129,6 +131,9 @@
   }
   p:not(.bad) {
     color: var(--soft);
+  }
+  table + p {
+    padding: 6px;
   }
   .faulty {
     background: var(--old-soft);

@@ -20,18 +20,46 @@ export interface Options {
 
 const DEFAULT_TIMEOUT_MS = 35_000;
 
-/** Where the token is stored. The key has the path, because clusters may share an origin behind a reverse proxy. */
+/** Who is logged in. `user` is empty after a login with a token. */
+export interface Login {
+  user: string;
+  token: string;
+}
+
+/** Where the login is stored. The keys have the path, because clusters may share an origin behind a reverse proxy. */
 const TOKEN_KEY = `kv-token ${location.pathname}`;
+const USER_KEY = `kv-user ${location.pathname}`;
+
+let login = storedLogin();
 
 export const session = {
-  get token(): string | null {
-    return sessionStorage.getItem(TOKEN_KEY);
+  get login(): Login | null {
+    return login;
   },
-  set token(token: string | null) {
-    if (token) sessionStorage.setItem(TOKEN_KEY, token);
-    else sessionStorage.removeItem(TOKEN_KEY);
+  set login(next: Login | null) {
+    login = next;
+    try {
+      sessionStorage.setItem(TOKEN_KEY, next?.token ?? '');
+      sessionStorage.setItem(USER_KEY, next?.user ?? '');
+    } catch {
+      // If the browser blocks site data, the login lasts until the page is reloaded.
+    }
   },
 };
+
+function storedLogin(): Login | null {
+  try {
+    const token = sessionStorage.getItem(TOKEN_KEY) ?? '';
+    return canBeToken(token) ? { user: sessionStorage.getItem(USER_KEY) ?? '', token } : null;
+  } catch {
+    return null;
+  }
+}
+
+/** Whether a text has only the letters of a token. A browser refuses to send a header with most others. */
+export function canBeToken(text: string): boolean {
+  return /^[!-~]+$/.test(text);
+}
 
 /** Sends a request, and returns the response whatever its status. The path has no slash in front. */
 export async function send(
@@ -39,7 +67,7 @@ export async function send(
   { timeoutMs = DEFAULT_TIMEOUT_MS, ...options }: Options = {},
 ): Promise<Response> {
   const headers = { ...options.headers };
-  if (session.token) headers['authorization'] = `Bearer ${session.token}`;
+  if (login) headers['authorization'] = `Bearer ${login.token}`;
 
   try {
     return await fetch(`../${path}`, {

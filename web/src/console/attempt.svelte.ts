@@ -27,4 +27,11 @@ export class Attempt {
       this.error = message;
     }
   }
+
+  /** Drops the last error, and the outcome of any run that is under way. */
+  forget(): void {
+    this.#runs += 1;
+    this.isBusy = false;
+    this.error = '';
+  }
 }

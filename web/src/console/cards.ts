@@ -10,6 +10,7 @@ import { count } from '../state/format';
 import type { Cluster } from './cluster.svelte';
 import { duration, perSecond } from './format';
 import type { Keyspace } from './keys';
+import { scopeOf } from './request-sentences';
 import { forKeyspace, type Sample } from './samples';
 
 const SERVERS_PER_SHARD_MIN = 2;
@@ -35,16 +36,16 @@ function effectsOf({ isLive, isOld, latest, liveSamples }: Cluster, keyspace: Ke
     gossip_interval_ms: describeSuspicion(latest.reports),
     shards: describeResharding(latest.topology),
     election_timeout_ms: describeLeadership(latest.reports),
-    requests: plain(`${perSecond(sample.answered)} answers per second.`),
+    requests: plain(`${scopeOf(sample)}: ${perSecond(sample.answered)} answers/s.`),
   };
 }
 
-function describeRequests({ stale, reads, p99_us }: Sample): Word {
-  if (stale > 0) {
-    const verb = stale === 1 ? 'was' : 'were';
-    return { text: `${stale} of the last ${reads} reads ${verb} stale.`, tone: 'old' };
-  }
-  return plain(p99_us === null ? 'No request has succeeded lately.' : `99 % take at most ${duration(p99_us)}.`);
+function describeRequests(sample: Sample): Word {
+  const { stale, reads, p99_us } = sample;
+  const scope = scopeOf(sample);
+
+  if (stale > 0) return { text: `${scope}: ${stale} of ${count(reads, 'read')} stale.`, tone: 'old' };
+  return plain(p99_us === null ? `${scope}: no answers.` : `${scope}: p99 ${duration(p99_us)}.`);
 }
 
 function describeResharding({ members, progress }: Topology): Word {

@@ -47,7 +47,7 @@ export class Cluster {
   /** What the user has done in this tab. */
   acts = $state.raw<Act[]>([]);
   /** Null unless the user has logged in. */
-  userToken = $state(session.token);
+  login = $state.raw(session.login);
   /** The members whose records are not all among the moments. */
   missing = $state.raw<string[]>([]);
   /** The earlier moment that the user has chosen. */
@@ -57,7 +57,13 @@ export class Cluster {
   gateway = $state.raw<GatewayState | null>(null);
   /** The answer to the user's last request for a key. */
   lastAnswer = $state.raw<Answer | null>(null);
+  /** How many nodes `kv play` has yet to start. */
+  nodesToStart = $state(0);
 
+  /** The start of a node that was asked for last. */
+  #lastStart: Promise<unknown> = Promise.resolve();
+  /** The nodes that have become members, but that no report has listed yet. */
+  #unreportedNames: string[] = [];
   /** The wall clock, kept as state so that the age of the report is recomputed. */
   #nowMs = $state(0);
   /** When the latest report arrived, and how many seconds old it already was. */
@@ -103,11 +109,11 @@ export class Cluster {
     this.missing = missing;
   }
 
-  /** Returns to the node, as the user with this token. */
-  async connect(token = session.token): Promise<void> {
+  /** Returns to the node, with this login. */
+  async connect(login = session.login): Promise<void> {
     this.#reset();
-    session.token = token;
-    this.userToken = token;
+    session.login = login;
+    this.login = login;
     if (this.servedBy !== 'none') await this.#fetchReport();
   }
 
@@ -116,10 +122,31 @@ export class Cluster {
     this.gateway = await call<GatewayState>('play', 'POST', order);
   }
 
-  /** Lets `kv play` start a node and make it a member. Returns its name. */
+  /**
+   * Lets `kv play` start a node and make it a member. Returns its name. Nodes start one after the other, and a failure
+   * also ends the starts that wait behind it.
+   */
   async startNode(): Promise<string> {
-    const members = this.latest?.topology.members.map(({ name }) => name);
-    const name = await call<string>('play/nodes', 'POST', members);
+    const previous = this.nodesToStart > 0 ? this.#lastStart : undefined;
+    const start = this.#startNodeAfter(previous);
+    this.#lastStart = start;
+
+    this.nodesToStart += 1;
+    try {
+      return await start;
+    } finally {
+      this.nodesToStart -= 1;
+    }
+  }
+
+  async #startNodeAfter(previous: Promise<unknown> | undefined): Promise<string> {
+    await previous;
+
+    // `kv play` takes the first name that is not in this list.
+    const reportedNames = this.latest?.topology.members.map(({ name }) => name) ?? [];
+    const name = await call<string>('play/nodes', 'POST', [...reportedNames, ...this.#unreportedNames]);
+
+    this.#unreportedNames.push(name);
     this.mark(`${name} added`);
     return name;
   }
@@ -158,6 +185,7 @@ export class Cluster {
     this.liveSamples = [];
     this.acts = [];
     this.missing = [];
+    this.#unreportedNames = [];
     this.failure = '';
     this.file = '';
   }
@@ -194,6 +222,9 @@ export class Cluster {
       this.#ageOnArrivalS = Number(response.headers.get('age'));
       this.#takeSample(report);
 
+      const isUnreported = (name: string) => !report.topology.members.some((member) => member.name === name);
+      this.#unreportedNames = this.#unreportedNames.filter(isUnreported);
+
       // If this fails, the charts end early until the next attempt.
       const isRecordingDue = performance.now() - this.#recordingAskedAtMs > RECORDING_PAUSE_MS;
       if (isRecordingDue) this.#extendRecording(report).catch(() => {});
@@ -214,7 +245,9 @@ export class Cluster {
     }
 
     // A user who has not logged in yet sees the form without an error.
-    this.failure = status === 401 && !session.token ? '' : messageOf(error);
+    this.failure = status === 401 && !session.login ? '' : messageOf(error);
+    // What the node does not take for a token may be a password, which must not stay in the browser's storage.
+    if (code && status === 401) session.login = null;
   }
 
   /** Fetches the moments that were recorded since the last call, and drops those that are over an hour old. */

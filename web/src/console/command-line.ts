@@ -8,6 +8,7 @@
 import type { Spelling } from 'kv-wasm';
 import { split } from 'shlex';
 import { controls } from 'virtual:controls';
+import { UNITS } from './format';
 import type { Keyspace } from './keys';
 
 /** A command whose name and options are known. */
@@ -36,12 +37,6 @@ const OPERANDS: Record<string, { counts: number[]; usage: string }> = {
   delete: { counts: [1], usage: 'takes one key, as in kv delete tea' },
   scan: { counts: [0, 1], usage: 'takes at most one prefix, as in kv scan te' },
   status: { counts: [0], usage: 'takes no arguments' },
-};
-
-/** The size of each unit, for settings in milliseconds and for those in bytes. */
-const UNITS: Record<string, Record<string, number>> = {
-  ms: { ms: 1, s: 1_000, m: 60_000, min: 60_000, h: 3_600_000, d: 86_400_000 },
-  bytes: { b: 1, kib: 2 ** 10, mib: 2 ** 20, gib: 2 ** 30, tib: 2 ** 40 },
 };
 
 /** Reads the words after `kv`. `keyspace` plays the part of the variable `KV_KEYSPACE`. Errors are for the user. */
@@ -75,31 +70,41 @@ export function numberOf({ options }: Invocation, option: string): number | unde
   return Number(text);
 }
 
-/**
- * Parses the value of the setting `name`, whose unit is `unit`. For a setting in `ms`, both `2000` and `2s` give 2000.
- * `true` and `false` give 1 and 0.
- */
-export function valueOf(name: string, unit: string, text: string): number {
-  if (text === 'true' || text === 'false') return Number(text === 'true');
+/** Parses the value of a setting that is on or off, as 1 or 0. */
+export function switchOf(name: string, text: string): number {
+  if (text === 'true' || text === '1') return 1;
+  if (text === 'false' || text === '0') return 0;
+  throw new Error(`${name} cannot be "${text}": write true or false; nothing was changed`);
+}
 
+/** Parses the number of the setting `name`, whose unit is `unit`. In `ms`, both `2000` and `2s` give 2000. */
+export function valueOf(name: string, unit: string, text: string): number {
   // The text is digits, an optional unit and an optional `/s`, as in `8mib/s`.
   const [, digits, suffix = ''] = /^(\d{1,15})([a-z]*)(?:\/s)?$/.exec(text.toLowerCase()) ?? [];
-  const factors = UNITS[unit.replace('/s', '')] ?? {};
+  const factors: Record<string, number> = Reflect.get(UNITS, unit.replace('/s', '')) ?? {};
   if (digits !== undefined) {
     if (suffix === '') return Number(digits);
     if (Object.hasOwn(factors, suffix)) return Number(digits) * factors[suffix]!;
   }
 
-  const advice = 'write a number, or one with a unit such as 2s or 8MiB, or true or false';
+  const advice = 'write a number, or one with a unit such as 2s or 8MiB';
   throw new Error(`${name} cannot be "${text}": ${advice}; nothing was changed`);
 }
 
 function wordsOf(line: string): string[] {
+  let words: string[];
   try {
-    return split(line);
+    words = split(line);
   } catch {
     throw new Error('a quote is not closed; put one on each side of the text');
   }
+
+  // A shell turns `$'\xe9'` into one byte. `split` turns it into the letter é, which would be stored as two.
+  const countLatin1 = (text: string) => text.match(/[\x80-\xff]/g)?.length ?? 0;
+  if (countLatin1(words.join('')) > countLatin1(line)) {
+    throw new Error('here, an escape cannot name a byte above \\x7f; nothing was changed. Use hex in Keys');
+  }
+  return words;
 }
 
 /** Sorts the words after a command's name into operands and options. All words after `--` are operands. */

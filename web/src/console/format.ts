@@ -1,4 +1,11 @@
 /** Puts measurements, keys and values into text. */
+import { count } from '../state/format';
+
+/** The size of each unit, for durations in milliseconds and for sizes in bytes. */
+export const UNITS: Record<'ms' | 'bytes', Record<string, number>> = {
+  ms: { ms: 1, s: 1_000, m: 60_000, min: 60_000, h: 3_600_000, d: 86_400_000 },
+  bytes: { b: 1, kib: 2 ** 10, mib: 2 ** 20, gib: 2 ** 30, tib: 2 ** 40 },
+};
 
 /** Formats microseconds as seconds or milliseconds. */
 export function duration(us: number | null | undefined): string {
@@ -46,14 +53,26 @@ export function fromHex(text: string): Uint8Array<ArrayBuffer> {
   return Uint8Array.from(digits.match(/../g) ?? [], (pair) => parseInt(pair, 16));
 }
 
-const PREVIEW_CHARACTERS_MAX = 1_024;
-const PREVIEW_BYTES_MAX = 64;
+/** How many characters are shown of a key or a value: in a list, and within a sentence. */
+const PREVIEW_MAX = 1_024;
+const BRIEF_MAX = 80;
 
-/** The beginning of a key or a value: as text if possible, and otherwise in hexadecimal. */
-export function preview(bytes: Uint8Array): string {
-  const text = textOf(bytes);
-  if (text !== null) return text.slice(0, PREVIEW_CHARACTERS_MAX);
-  return `0x${hexOf(bytes.subarray(0, PREVIEW_BYTES_MAX), { separator: '' })}`;
+/**
+ * A key or a value as text if possible, and otherwise in hexadecimal. If that takes more than `charactersMax`, the rest
+ * gives way to a mark with the whole size.
+ */
+export function preview(bytes: Uint8Array, charactersMax = PREVIEW_MAX): string {
+  // Each byte takes two digits, so this is more than can be shown.
+  const text = textOf(bytes) ?? `0x${hexOf(bytes.subarray(0, charactersMax), { separator: '' })}`;
+  if (text.length <= charactersMax) return text;
+
+  // The cut must not leave half of a character such as an emoji.
+  const beginning = text.slice(0, charactersMax).replace(/\p{Surrogate}$/u, '');
+  return `${beginning}… (${count(bytes.length, 'byte')} in all)`;
+}
+
+export function brief(bytes: Uint8Array): string {
+  return preview(bytes, BRIEF_MAX);
 }
 
 /** A JSON string, an empty object or array, a punctuation mark, or white space. */

@@ -10,6 +10,7 @@
 import { fromBase64 } from '../state/link-encoding';
 import { ensureOk, send, viaNodeHeader, type Options } from './api';
 import { hexOf } from './format';
+import { lifetimeIn, longerOf, UNLIMITED, type Lifetime } from './lifetime';
 
 export type Keyspace = 'eventual' | 'causal' | 'strong';
 export type Bytes = Uint8Array<ArrayBuffer>;
@@ -21,11 +22,14 @@ export interface Listed {
 
 /** What a key held when it was last read or written. */
 export interface Version {
-  values: Bytes[];
+  /** None if the key is absent, and several if it has siblings. */
+  values: { bytes: Bytes; lifetime: Lifetime }[];
+  /** How long the key lives, which is as long as any of its values. */
+  lifetime: Lifetime;
+  /** Names the writes that have stored these values; empty if there are none. */
+  writeIds: string;
   /** The headers with which a write replaces only these values. */
   condition: Record<string, string>;
-  /** Whether the key has a lifetime or a lease. */
-  expires: boolean;
 }
 
 /** A request for one key. */
@@ -39,6 +43,8 @@ export interface KeyRequest {
   /** How many replicas must answer a read (R) or confirm a write (W). */
   quorum?: number | undefined;
   headers?: Record<string, string>;
+  /** The lifetime of the value that is put. */
+  options?: { ttl_ms?: string; lease?: string };
 }
 
 /** What has come of a request for one key. */
@@ -83,6 +89,14 @@ interface Receipt {
   replica?: string;
   partition?: number;
   shard?: number;
+  /** The ids of the writes that were read or made: `dots` in `eventual`, and `dot` in `causal`. */
+  dots?: string[];
+  dot?: string | null;
+}
+
+/** The body of a read that has found siblings. */
+interface Siblings {
+  siblings: { value_base64: string; ttl_ms: number | null }[];
 }
 
 interface Page {
@@ -136,18 +150,19 @@ function percentDecoded(key: string): Bytes {
 }
 
 /** Sends a request for one key. Every byte of the key is escaped, so that no key can name another path. */
-export function request({ method, keyspace, key, value, node, quorum, headers }: KeyRequest): Promise<Response> {
+export function request(asked: KeyRequest): Promise<Response> {
+  const { method, keyspace, key, value, node, quorum, headers } = asked;
   const escaped = hexOf(key, { prefix: '%', separator: '' });
   if (escaped === '') throw new Error('a key cannot be empty; nothing was changed');
   // A browser takes `.` and `..` for steps in the path, even if they are escaped.
   if (/^(%2e){1,2}$/.test(escaped)) throw new Error('a browser cannot name this key; use a terminal');
 
-  const quorumName = method === 'GET' ? 'r' : 'w';
-  const quorumQuery = quorum === undefined ? '' : `&${quorumName}=${quorum}`;
+  const query = new URLSearchParams({ receipt: '1', ...asked.options });
+  if (quorum !== undefined) query.set(method === 'GET' ? 'r' : 'w', String(quorum));
 
   const options: Options = { method, headers: { ...headers, ...viaNodeHeader(node) } };
   if (value) options.body = value;
-  return send(`v1/${keyspace}/keys/${escaped}?receipt=1${quorumQuery}`, options);
+  return send(`v1/${keyspace}/keys/${escaped}?${query}`, options);
 }
 
 /** The parts of an `Answer` that the status and the receipt of a response give. */
@@ -162,7 +177,7 @@ export function outcomeOf(method: Method, { status, headers }: Response) {
   else if (failed) outcome = 'refused';
   else if (status === NOT_FOUND) outcome = 'nothing';
 
-  const receipt: Receipt = JSON.parse(headers.get('kv-receipt') ?? '{}');
+  const receipt = receiptOf(headers);
   const replicas = receipt.acknowledged ?? (receipt.replica ? [receipt.replica] : []);
   const part = receipt.partition ?? receipt.shard;
   return { outcome, failed, part, written: isRead ? [] : replicas, read: isRead ? replicas : [] };
@@ -174,21 +189,45 @@ export async function versionFromRead(keyspace: Keyspace, response: Response): P
 
   // The key has siblings, which come as JSON.
   if (response.status === MULTIPLE_CHOICES) {
-    const { siblings }: { siblings: { value_base64: string }[] } = await response.json();
-    const values = siblings.map((sibling) => fromBase64(sibling.value_base64));
+    const { siblings }: Siblings = await response.json();
+    const values = siblings.map(({ value_base64, ttl_ms }) => ({
+      bytes: fromBase64(value_base64),
+      lifetime: lifetimeIn(ttl_ms),
+    }));
     return versionOf(keyspace, response, values);
   }
 
   await ensureOk(response);
-  const value = new Uint8Array(await response.arrayBuffer());
-  return versionOf(keyspace, response, [value]);
+  const lease = response.headers.get('kv-lease');
+  const lifetime: Lifetime = lease ? { kind: 'lease', id: lease } : lifetimeIn(response.headers.get('kv-ttl'));
+  const bytes = new Uint8Array(await response.arrayBuffer());
+  return versionOf(keyspace, response, [{ bytes, lifetime }]);
 }
 
-/** The version with these values, whose condition comes from the headers of a response. */
-export function versionOf(keyspace: Keyspace, { headers }: Response, values: Bytes[]): Version {
-  const expires = headers.has('kv-ttl') || headers.has('kv-lease');
+/** The version with these values. Its condition and the ids of its writes come from the headers of a response. */
+export function versionOf(keyspace: Keyspace, { headers }: Response, values: Version['values']): Version {
+  const condition = conditionOf(keyspace, headers, values.length > 0);
+  if (values.length === 0) return { values, lifetime: UNLIMITED, writeIds: '', condition };
+
+  const { dot, dots = [dot] } = receiptOf(headers);
+  const writeIds = condition['if-match'] ?? dots.toSorted().join();
+  const lifetime = values.map((value) => value.lifetime).reduce(longerOf);
+  return { values, lifetime, writeIds, condition };
+}
+
+/** Whether no write lies between two versions. The values count, too, in case a proxy has dropped the receipt. */
+export function isSameVersion(one: Version, other: Version): boolean {
+  if (one.writeIds !== other.writeIds || one.values.length !== other.values.length) return false;
+  return one.values.every(({ bytes }) => other.values.some((value) => areSameBytes(bytes, value.bytes)));
+}
+
+export function areSameBytes(one: Bytes, other: Bytes): boolean {
+  return one.length === other.length && one.every((byte, index) => byte === other[index]);
+}
+
+function conditionOf(keyspace: Keyspace, headers: Headers, hasValue: boolean): Version['condition'] {
   // A missing key of `strong` has no revision. The condition is then that the key still does not exist.
-  if (keyspace === 'strong' && values.length === 0) return { values, expires, condition: { 'if-none-match': '*' } };
+  if (keyspace === 'strong' && !hasValue) return { 'if-none-match': '*' };
 
   const responseHeader = keyspace === 'strong' ? 'etag' : 'kv-context';
   const requestHeader = keyspace === 'strong' ? 'if-match' : 'kv-context';
@@ -198,5 +237,9 @@ export function versionOf(keyspace: Keyspace, { headers }: Response, values: Byt
   }
 
   // A proxy that compresses the answer puts `W/` before the ETag. The node expects its own ETag back, without that.
-  return { values, expires, condition: { [requestHeader]: revisionOrContext.replace(/^W\//, '') } };
+  return { [requestHeader]: revisionOrContext.replace(/^W\//, '') };
+}
+
+function receiptOf(headers: Headers): Receipt {
+  return JSON.parse(headers.get('kv-receipt') ?? '{}');
 }

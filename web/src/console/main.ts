@@ -5,6 +5,9 @@ import '../book/header.css';
 import './console.css';
 import { adoptTheme } from '../state/theme';
 import Console from './Console.svelte';
+import { closeOnEscape } from './layers';
+import { catchLostFocus } from './lost-focus';
+import { ignoreRepeatedPresses } from './repeated-presses';
 
 try {
   document.documentElement.dataset['theme'] = localStorage.getItem('kv-theme') ?? '';
@@ -12,4 +15,8 @@ try {
   // Without storage, the system decides.
 }
 adoptTheme();
+
+addEventListener('keydown', closeOnEscape);
+ignoreRepeatedPresses();
+catchLostFocus();
 mount(Console, { target: document.body });

@@ -12,6 +12,7 @@ import { count, fitted } from '../state/format';
 import type { Cluster } from './cluster.svelte';
 import { preview } from './format';
 import type { Answer, Keyspace } from './keys';
+import { membersInNoShard } from './losses';
 import { sampleOf } from './samples';
 import type { Moment } from './recording';
 
@@ -165,7 +166,7 @@ function serverOf(moment: Moment, index: number, keyspace: Keyspace, live: Clust
     proposed: [],
     term: isRaft ? group?.term : undefined,
     slots: undefined,
-    note: leaving ? 'leaving' : noteOf(moment, keyspace, shardsLed, report),
+    note: leaving ? 'leaving' : noteOf(moment, index, keyspace, report),
     badges: badgesOf(moment, index),
     leads: isRaft && shardsLed > 0 && state === 'up',
     timer: undefined,
@@ -174,9 +175,15 @@ function serverOf(moment: Moment, index: number, keyspace: Keyspace, live: Clust
 }
 
 /** The text below a server: the writes that wait to be copied, or in `strong` what it leads. */
-function noteOf({ topology }: Moment, keyspace: Keyspace, shardsLed: number, report: MemberReport | undefined): string {
+function noteOf(moment: Moment, index: number, keyspace: Keyspace, report: MemberReport | undefined): string {
+  const { topology, diagnosis } = moment;
   if (keyspace === 'eventual') return report?.missed_writes ? count(report.missed_writes, 'hint') : '';
-  if (keyspace === 'causal') return report?.causal_lag ? `lacks ${count(report.causal_lag, 'write')}` : '';
+  if (keyspace === 'causal') {
+    if (membersInNoShard(topology).includes(topology.members[index]!.name)) return 'in no shard';
+    return report?.causal_lag ? `lacks ${count(report.causal_lag, 'write')}` : '';
+  }
+
+  const shardsLed = diagnosis.members[index]!.leads;
   if (shardsLed === 0) return '';
   return topology.strong.length === 1 ? 'leader' : `leads ${count(shardsLed, 'shard')}`;
 }

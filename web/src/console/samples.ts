@@ -34,6 +34,8 @@ export interface Sample extends Period {
   stale: number;
   /** The keyspace of those reads. */
   keyspace?: Keyspace;
+  /** The period that the generated clients have measured. Absent if the numbers of requests are the members'. */
+  loadSpanMs?: number;
   p99_us: number | null;
   partitions: number;
   /** The number of partitions with an owner that does not work. */
@@ -94,6 +96,7 @@ export function sampleOf(
     sample.reads = measured.reads;
     sample.stale = measured.stale;
     sample.keyspace = keyspace;
+    sample.loadSpanMs = measured.span_ms;
     sample.p99_us = measured.p99_us;
   }
   return sample;

@@ -6,7 +6,7 @@
  * only under `kv play`, which starts nodes for experiments (`cluster.gateway`).
  *
  * Under `kv play`, a slider changes the cluster at once. On any other cluster, it only makes a `Proposal`, which shows
- * what the change would cause, and waits for Apply.
+ * what the change would cause, and waits for Apply. Further moves add to that proposal.
  */
 import type { Slider } from 'kv-wasm';
 import { controls } from 'virtual:controls';
@@ -15,13 +15,24 @@ import { call, viaNodeHeader } from './api';
 import { Attempt } from './attempt.svelte';
 import type { Cluster } from './cluster.svelte';
 import type { Keyspace } from './keys';
+import { lossByQuorums, lossByReplicas } from './losses';
 import type { Report } from './recording';
-
-/** New values, by the names of their sliders. A switch is 0 or 1. */
-export type Values = Record<string, number>;
+import {
+  QUORUMS,
+  withChanges,
+  withDependents,
+  withoutNeedless,
+  type Configuration,
+  type Values,
+} from './setting-changes';
 
 export interface Proposal {
+  /** What the user has asked for. */
+  wanted: Values;
+  /** What Apply sends. */
   values: Values;
+  /** What the cluster would give up, in sentences. */
+  losses: string[];
   /** The report that the cluster would give with the new value. Absent if several settings change. */
   forecast?: Report;
 }
@@ -32,7 +43,6 @@ export interface Proposal {
  */
 const UNCONFIRMED_MS = 5_000;
 const SERVERS_PER_SHARD_MIN = 2;
-const QUORUMS = ['read_quorum', 'write_quorum'];
 
 export class Settings implements Adjuster {
   readonly isLive = true;
@@ -40,8 +50,8 @@ export class Settings implements Adjuster {
   /** Whether a change is under way, and why the last one has failed. */
   readonly attempt = new Attempt();
   proposal = $state.raw<Proposal | null>(null);
-  /** The values that were sent, and that the reports may not show yet. */
-  #unconfirmed = $state.raw<Values>({});
+  /** The changes that were sent, oldest first, and that the reports may not show yet. */
+  #unconfirmed = $state.raw<Values[]>([]);
 
   constructor(
     private readonly cluster: Cluster,
@@ -52,32 +62,40 @@ export class Settings implements Adjuster {
   /** The sliders that this cluster has. */
   get sliders(): Slider[] {
     // A proposed value hides one that was sent, which hides the reported one. A slider without any value is left out.
-    const values = { ...this.#reportedValues(), ...this.#unconfirmed, ...this.proposal?.values };
+    const { values } = withChanges(this.#current(), this.proposal?.values ?? {});
     const known = controls.sliders.filter(({ name }) => Number.isInteger(values[name]));
     return known.map((slider) => this.#fitToCluster(slider, values));
   }
 
   slide(name: string, value: number): void {
-    const values = withDependents(name, value, this.#reportedValues());
-    if (this.cluster.gateway) void this.attempt.run(() => this.apply(values));
-    else this.propose(values);
+    const wanted = { [name]: value };
+    if (this.cluster.gateway) void this.attempt.run(() => this.apply(withDependents(this.#current(), wanted)));
+    else this.propose(wanted);
   }
 
   refuse(reason: string): void {
     this.attempt.error = reason;
   }
 
-  /** Shows what these values would cause, and waits for `applyProposal` or `cancel`. */
-  propose(values: Values): void {
-    const reportedValues = this.#reportedValues();
-    const changes = Object.entries(values).filter(([name, value]) => reportedValues[name] !== value);
-    const proposal = changes.length > 0 ? { values: Object.fromEntries(changes) } : null;
+  /** Adds values to the proposal, shows what it would cause, and waits for `applyProposal` or `cancel`. */
+  propose(added: Values): void {
+    const current = this.#current();
+    const wanted = { ...this.proposal?.wanted, ...added };
+    const values = withoutNeedless(current, withDependents(current, wanted));
+    const changes = Object.entries(values);
+    if (changes.length === 0) return this.cancel();
+
+    // Nodes can forecast only the change of a single setting. That forecast covers the quorums.
+    const canForecast = changes.length === 1 && !('shards' in values);
+    const after = withChanges(current, values).values;
+    const losses = [lossByReplicas(this.cluster.shown!.topology, after['replicas']!)];
+    if (!canForecast) losses.push(lossByQuorums(after));
+
+    const proposal = { wanted, values, losses: losses.filter(Boolean) };
     this.proposal = proposal;
 
     void this.attempt.run(async () => {
-      // Nodes can forecast only the change of a single setting.
-      const canForecast = changes.length === 1 && !('shards' in values);
-      if (!proposal || !canForecast) return;
+      if (!canForecast) return;
 
       const [name, value] = changes[0]!;
       const forecast = await call<Report>(`v1/cluster?suppose=${name}:${value}`);
@@ -87,7 +105,8 @@ export class Settings implements Adjuster {
   }
 
   cancel(): void {
-    this.propose({});
+    this.proposal = null;
+    this.attempt.forget();
   }
 
   applyProposal(): void {
@@ -102,9 +121,9 @@ export class Settings implements Adjuster {
 
   /** Changes the cluster, and marks that in the charts. `node` is the node to ask; empty for any. */
   async apply(values: Values, node = ''): Promise<void> {
-    this.#unconfirmed = values;
+    this.#unconfirmed = [...this.#unconfirmed, values];
     const dropUnconfirmed = () => {
-      if (this.#unconfirmed === values) this.#unconfirmed = {};
+      this.#unconfirmed = this.#unconfirmed.filter((sent) => sent !== values);
     };
 
     try {
@@ -119,17 +138,19 @@ export class Settings implements Adjuster {
     this.cluster.mark(changes.join(', '));
   }
 
-  /** The values of the moment that is shown. */
-  #reportedValues(): Values {
+  /** The settings of the moment that is shown. In the present, they include the changes that were just sent. */
+  #current(): Configuration {
     const { shown, gateway, isLive } = this.cluster;
-    if (!shown) return {};
+    if (!shown) return { values: {}, majorities: [] };
 
     const values: Values = { ...shown.topology.settings, shards: Math.max(shown.topology.causal.length, 1) };
     if (gateway && isLive) {
       values['latency'] = gateway.latency_ms;
       values['requests'] = gateway.load.per_second;
     }
-    return values;
+    if (!isLive) return { values, majorities: [] };
+
+    return this.#unconfirmed.reduce(withChanges, { values, majorities: shown.topology.majorities ?? [] });
   }
 
   /** A slider with the stops that fit this cluster, at its value. */
@@ -171,10 +192,12 @@ export class Settings implements Adjuster {
     if (latency !== undefined) await this.cluster.tellGateway({ latency });
     if (requests !== undefined)
       await this.cluster.tellGateway({ load: { per_second: requests, keyspace: this.keyspace() } });
-    if (shards !== undefined) await call('v1/reshard', 'POST', { shards });
 
     const typed = Object.entries(settings).map(([name, value]) => [name, typedValue(name, value)]);
     if (typed.length > 0) await call('v1/settings', 'PATCH', Object.fromEntries(typed), viaNodeHeader(node));
+
+    // This comes last, so that no keys move if the nodes refuse the settings.
+    if (shards !== undefined) await call('v1/reshard', 'POST', { shards });
   }
 }
 
@@ -210,22 +233,4 @@ function textOf({ name, values }: Slider, value: number): string {
 function highestUsefulValue(name: string, members: number): number {
   if (name === 'shards') return members / SERVERS_PER_SHARD_MIN;
   return name === 'replicas' || QUORUMS.includes(name) ? members : Infinity;
-}
-
-/**
- * A new value, with the changes that it needs. Nodes refuse a number of copies that other settings do not fit. For
- * example, going down to one copy also lowers both quorums to 1.
- */
-function withDependents(name: string, value: number, reportedValues: Values): Values {
-  const values = { [name]: value };
-  if (name !== 'replicas') return values;
-
-  for (const quorum of QUORUMS) {
-    if (reportedValues[quorum]! > value) values[quorum] = value;
-  }
-
-  // Nodes require `clock_threshold` to be at least `replicas` + 2.
-  const thresholdMin = value + 2;
-  if (reportedValues['clock_threshold']! < thresholdMin) values['clock_threshold'] = thresholdMin;
-  return values;
 }

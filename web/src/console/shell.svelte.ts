@@ -12,12 +12,13 @@ import { controls } from 'virtual:controls';
 import { count } from '../state/format';
 import { ensureOk, getFrom, send, viaNodeHeader } from './api';
 import type { Cluster } from './cluster.svelte';
-import { numberOf, parse, valueOf, type Invocation } from './command-line';
-import { duration, preview } from './format';
+import { numberOf, parse, switchOf, valueOf, type Invocation } from './command-line';
+import { duration, preview, textOf } from './format';
 import {
   list,
   versionFromRead,
   type Answer,
+  type Bytes,
   type Keyspace,
   type Listed,
   type Listing,
@@ -25,7 +26,8 @@ import {
   type Seen,
 } from './keys';
 import type { Report } from './recording';
-import type { Settings, Values } from './settings.svelte';
+import type { Values } from './setting-changes';
+import type { Settings } from './settings.svelte';
 
 /** A row of `GET /v1/settings`. */
 interface Setting {
@@ -34,12 +36,16 @@ interface Setting {
   unit: string;
 }
 
-/** The most lines that are kept. */
+/** The most lines of earlier commands that are kept. */
 const LINES_MAX = 150;
+/** The most characters of a value that `kv get` prints. More would slow the page down. */
+const VALUE_CHARACTERS_MAX = 65_536;
 /** The most keys of a scan, and the most members or findings of a status, that are printed. */
 const ROWS_MAX = 12;
 /** The most keys that `--count` counts. A browser should not read all of a large cluster. */
 const COUNT_MAX = 100_000;
+/** The most characters of a command that are repeated. More would push its result out of sight. */
+const ECHO_MAX = 200;
 const METHODS: Record<string, Method> = { put: 'PUT', get: 'GET', delete: 'DELETE' };
 
 export class Shell {
@@ -65,10 +71,20 @@ export class Shell {
     this.#previous = this.#runAfter(this.#previous, line, keyspace);
   }
 
+  /** Refuses a paste with line breaks, which the field would turn into spaces, even inside a value. */
+  checkPaste(event: ClipboardEvent): void {
+    const text = event.clipboardData?.getData('text/plain') ?? '';
+    if (!/[\r\n]/.test(text.trimEnd())) return;
+
+    event.preventDefault();
+    this.#print('error', 'kv: a command is one line, so nothing was pasted. To store a value with lines, use Keys');
+  }
+
   async #runAfter(previous: Promise<void>, line: string, keyspace: Keyspace): Promise<void> {
     await previous;
 
-    this.#print('command', `kv ${line}`);
+    this.printed = latestCommands(this.printed);
+    this.#print('command', `kv ${echoOf(line)}`);
     try {
       await this.#carryOut(parse(line, keyspace));
     } catch (error) {
@@ -123,7 +139,8 @@ export class Shell {
 
     if (method === 'GET') {
       const { values } = await versionFromRead(keyspace, response);
-      this.#printValues(values.map(preview), keyspace, operands[0]!);
+      const found = values.map(({ bytes }) => bytes);
+      this.#printValues(found, keyspace, operands[0]!);
     } else {
       await ensureOk(response);
     }
@@ -151,8 +168,10 @@ export class Shell {
     return context === undefined ? {} : { 'kv-context': context };
   }
 
-  #printValues(values: string[], keyspace: Keyspace, key: string): void {
-    for (const value of values) this.#printOutput(value);
+  #printValues(values: Bytes[], keyspace: Keyspace, key: string): void {
+    for (const value of values) this.#print('output', preview(value, VALUE_CHARACTERS_MAX));
+    if (values.some((value) => textOf(value) === null))
+      this.#print('remark', 'not plain text, so shown in hexadecimal');
 
     const quoted = JSON.stringify(key);
     if (values.length === 0) {
@@ -199,6 +218,7 @@ export class Shell {
     for (const { summary, consequence } of diagnosis.findings.slice(0, ROWS_MAX)) {
       this.#printOutput(`- ${summary} ${consequence}`);
     }
+    if (diagnosis.findings.length > ROWS_MAX) this.#print('remark', `only ${ROWS_MAX} findings are shown`);
   }
 
   /** `kv settings` prints all settings, `kv settings NAME` prints one, and pairs of a name and a value change them. */
@@ -218,10 +238,10 @@ export class Shell {
 
     const values: Values = {};
     for (let index = 0; index < operands.length; index += 2) {
-      const { name, unit } = settingNamed(operands[index]!);
+      const { name, unit, value } = settingNamed(operands[index]!);
       const text = operands[index + 1];
       if (text === undefined) throw new Error(`${name} needs a value; nothing was changed`);
-      values[name] = valueOf(name, unit, text);
+      values[name] = typeof value === 'boolean' ? switchOf(name, text) : valueOf(name, unit, text);
     }
 
     // On a cluster that is not for experiments, a change is only proposed, and the user must confirm it.
@@ -243,8 +263,19 @@ export class Shell {
   }
 
   #print(kind: Printed['kind'], text: string): void {
-    this.printed = [...this.printed, { kind, text }].slice(-LINES_MAX);
+    this.printed = [...this.printed, { kind, text }];
   }
+}
+
+function echoOf(line: string): string {
+  return line.length > ECHO_MAX ? preview(new TextEncoder().encode(line), ECHO_MAX) : line;
+}
+
+/** The latest commands with their output. No output loses its beginning, because the rest would look complete. */
+function latestCommands(printed: Printed[]): Printed[] {
+  const latest = printed.slice(-LINES_MAX);
+  const first = latest.findIndex(({ kind }) => kind === 'command');
+  return first < 0 ? [] : latest.slice(first);
 }
 
 /** Lists page after page, until it has `wanted` keys or the listing ends. */
