@@ -4,44 +4,13 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { servePage } from './browser.js';
+import { answered, field, finds, openKey, openRealNodes, printedLast, put, slider } from './console.js';
 import { button, enter, expect, figure, finish, live, output, seriousFindings, shows, timeline } from './fixtures.js';
 import { test } from './nodes.js';
 
 const HOSTILE = '<img src=x onerror=alert(1)>';
-const finds = (page, text) => expect(page.locator('.verdict')).toContainText(text);
-const field = (page, label) => page.getByLabel(label, { exact: true });
-const slider = (page, name) => page.locator(`input[name=${name}]`);
 const card = (page, title) => page.getByRole('region', { name: title, exact: true });
 const headline = (page) => page.locator('.headline');
-const answered = (page, text) => expect(page.getByRole('heading', { name: text })).toBeVisible();
-
-async function openKey(page, key) {
-  await field(page, 'Prefix or key').fill(key);
-  await field(page, 'Prefix or key').press('Enter');
-  await expect(button(page, 'Put')).toBeEnabled();
-}
-
-async function put(page, value) {
-  await field(page, 'Value').fill(value);
-  await button(page, 'Put').click();
-}
-
-/** Opens the playground of `kv play`, and switches to the real nodes. */
-async function openRealNodes(page, machine, tab = 'ring') {
-  await page.goto(`${await machine.play()}#play/${tab}`);
-  await page.getByRole('link', { name: 'Real nodes' }).click();
-  await finds(page, 'All 3 members are healthy');
-}
-
-/** The lines that the last command has printed, marked as in the transcript. Remarks are left out. */
-function printedLast(page) {
-  return output(page).evaluate((screen) => {
-    const lines = [...screen.children];
-    const own = lines.slice(lines.findLastIndex((line) => line.matches('.command')) + 1);
-    const mark = (line) => (line.matches('.error') ? line.textContent.replace('kv:', '!') : `> ${line.textContent}`);
-    return own.filter((line) => !line.matches('.remark')).map(mark);
-  });
-}
 
 test('the console of kv play produces a stale read on real processes, and a model of its outage', async ({
   page,
@@ -133,7 +102,7 @@ test('the sliders of kv play send load, slow the real links, and cause and cure 
   await expect(slider(page, 'loss')).toHaveCount(0);
 
   await slider(page, 'requests').fill('6');
-  await expect(card(page, 'Load')).toContainText(/[45]\d answers per second/);
+  await expect(card(page, 'Load')).toContainText(/Load, last 3 s: [45]\d answers\/s/);
   await expect(number('Requests that succeed')).toHaveText('100 %');
 
   await slider(page, 'latency').fill('6');
@@ -142,13 +111,13 @@ test('the sliders of kv play send load, slow the real links, and cause and cure 
   await expect(number('Stale reads')).toHaveText('0 %');
 
   for (const quorum of ['write_quorum', 'read_quorum']) await slider(page, quorum).press('Home');
-  await expect(card(page, 'Quorum')).toContainText(/of the last \d+ reads (was|were) stale/);
+  await expect(card(page, 'Quorum')).toContainText(/Load, last 3 s: \d+ of \d+ reads stale/);
   await slider(page, 'read_quorum').press('End');
   await expect(number('Stale reads')).toHaveText('0 %');
 
   // The members that report do not see the requests that fail at one which is cut off.
   for (const name of ['Inspect n3', 'Cut off']) await button(page, name).click();
-  await finds(page, /of requests fail|Every request fails/);
+  await finds(page, /In the last 3\ss, .* of the load failed/);
 });
 
 test('the console of kv play uses neither a removed node nor one that is cut off', async ({ page, machine }) => {
@@ -160,7 +129,7 @@ test('the console of kv play uses neither a removed node nor one that is cut off
   for (const name of ['Remove a server', 'Remove n4']) await button(page, name).click();
   await expect(page.getByText('The change is complete.')).toBeVisible();
   await button(page, 'Close').click();
-  await finds(page, /All 3 members are healthy.*Every request succeeds/s);
+  await finds(page, /All 3 members are healthy.*every request of the load succeeded/s);
 
   for (const name of ['Inspect n1', 'Cut off']) await button(page, name).click();
   await finds(page, /n1 (is|has been) silent/);
@@ -292,14 +261,11 @@ test('the console never overwrites a concurrent edit, and runs no hostile text',
     await answered(page, '“read”');
     await put(page, 'second');
     await answered(page, '“saved”');
-    if (keyspace === 'causal') continue;
-    node.kv(['put', '--keyspace', keyspace, key, 'theirs']);
+    node.kv(['put', '--keyspace', keyspace, key, `theirs ${HOSTILE}`]);
     await put(page, 'mine');
-    await expect(field(page, 'Keys').locator('.problem')).toContainText(
-      keyspace === 'strong' ? 'Somebody has changed' : /2 siblings.*theirs/s,
-    );
+    await expect(field(page, 'Keys').getByRole('alert')).toContainText(/has changed.*nothing was stored.*theirs/s);
+    expect(node.kv(['get', '--keyspace', keyspace, key])).toContain('theirs');
   }
-  expect(node.kv(['get', '--keyspace', 'strong', key])).toContain('theirs');
   await expect(page.locator('img')).toHaveCount(0);
   await figure(page, 'db1').press('Enter');
   await expect(field(page, 'Inspector')).toContainText(node.address);
