@@ -30,7 +30,7 @@ export function layer(close: () => void): Attachment<HTMLElement> {
 
 /** Closes the layer that has the focus, or else the latest one in sight. */
 export function closeOnEscape(event: KeyboardEvent): void {
-  if (event.key !== 'Escape' || event.isComposing) return;
+  if (event.key !== 'Escape' || event.isComposing || event.defaultPrevented) return;
 
   // The browser empties a search field first.
   const { target } = event;

@@ -13,6 +13,8 @@ export function catchLostFocus(): void {
 
   document.addEventListener('focusin', (event) => {
     if (event.target === standIn) return;
+
+    standIn = undefined;
     [control, ...surroundings] = event.composedPath().filter((target) => target instanceof HTMLElement);
   });
 
