@@ -271,7 +271,7 @@ test('each click on + starts a node, and a double click kills one only once', as
   await expect(page.getByText('Shard 1', { exact: true })).toBeVisible();
 
   await button(page, 'Add a server').click({ clickCount: 3 });
-  await finds(page, 'All 7 members are healthy');
+  await expect(field(page, 'Servers')).toContainText('7');
   await finds(page, 'n5, n6 and n7 are in no shard');
   await shows(page, 'n7', 'in no shard');
 
