@@ -1,10 +1,32 @@
-/** Measures whether every label of a figure can be read. */
+/** Measures whether every label of a figure can be read, and every button can be hit. */
 
 export const SIZES = [
   { width: 390, height: 664 },
   { width: 1280, height: 720 },
   { width: 1440, height: 900 },
 ];
+
+/** Runs in the page: those of these buttons that are in view, but whose centre belongs to something else. */
+export function covered(buttons) {
+  function isInView(button, x, y) {
+    for (let ancestor = button.parentElement; ancestor; ancestor = ancestor.parentElement) {
+      const { left, right, top, bottom } = ancestor.getBoundingClientRect();
+      const scrolls = getComputedStyle(ancestor).overflowY === 'auto';
+      if (scrolls && (x < left || x > right || y < top || y > bottom)) return false;
+    }
+    return button.checkVisibility({ visibilityProperty: true }) && x < innerWidth && y < innerHeight;
+  }
+
+  const nameOf = (element) => element?.ariaLabel ?? element?.textContent.trim().slice(0, 30);
+  return buttons.flatMap((button) => {
+    const { left, top, width, height } = button.getBoundingClientRect();
+    const x = left + width / 2;
+    const y = top + height / 2;
+    const found = document.elementFromPoint(x, y);
+    if (!isInView(button, x, y) || button.contains(found)) return [];
+    return `“${nameOf(button)}” is under ${found?.localName} “${nameOf(found)}”`;
+  });
+}
 
 /** Runs in the page: the texts below these elements that are smaller than 11 px, cut off, or covered. */
 export function illegible(roots) {

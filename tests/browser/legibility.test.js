@@ -1,7 +1,7 @@
 /** Every label of every figure can be read: on a phone, on a laptop and on a large screen. */
 import { CHAPTERS, FIGURES } from './browser.js';
 import { expect, finish, live, pack, pause, run, test, variants } from './fixtures.js';
-import { illegible, SIZES } from './legibility.js';
+import { covered, illegible, SIZES } from './legibility.js';
 
 /** What is out of view is not laid out otherwise. */
 const ALL_LAID_OUT = '* { content-visibility: visible !important; animation: none !important }';
@@ -74,6 +74,10 @@ for (const nodes of variants([9, 1, 5, 2, 4, 3, 7, 6, 8], 2)) {
           (problem) => `${nodes} servers, ${share}0 % cut, ${problem}`,
         ),
       );
+      for (const size of SIZES) {
+        await page.setViewportSize(size);
+        problems.push(...(await run(page).locator('.knob, .server button').evaluateAll(covered)));
+      }
     }
     expect(problems).toEqual([]);
   });

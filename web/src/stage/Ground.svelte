@@ -3,7 +3,7 @@
   // gestures on the network: a click on a cable cuts or repairs it, and a line dragged across the ring splits it.
   //
   // `Scenery` computes all positions. Servers are given by their indexes, and a cable by its two servers, `a` and `b`.
-  // The "knob" of a cable is the button in its middle.
+  // The "knob" of a cable is the button on it.
   import type { Flight, Inspected, Picture } from 'kv-wasm';
   import { MediaQuery } from 'svelte/reactivity';
   import { ACTS, type Hand } from './acts';
@@ -231,7 +231,7 @@
         </div>
       {/each}
       {#each scenery.nodes as node (node)}
-        <div class="at seat place" style={scenery.styleAlong(node, node, 0)}>
+        <div class="at seat place" style={scenery.styleOfServer(node)}>
           <Server
             server={servers[node]!}
             {node}
@@ -246,22 +246,25 @@
             isMarked={isMarkedServer(node)} />
         </div>
       {/each}
-      {#each scenery.cables as [a, b] (`${a}-${b}`)}
+      {#each scenery.cables as [a, b], cable (`${a}-${b}`)}
         {@const verb = clickVerbOf(a, b)}
         {@const action = `${verb ? ACTS[verb].label : 'Inspect'} the cable between ${nameOf(a)} and ${nameOf(b)}`}
-        {@const place = scenery.styleAlong(a, b, scenery.knobOf(a, b))}
+        {@const place = scenery.styleOfKnob(cable)}
         {@const remark = cableLabelOf(a, b)}
-        <button
-          class="knob"
-          class:cut={isCut(a, b)}
-          class:apart={scenery.areApart(a, b) || (scenery.joinsShards(a, b) && !isCut(a, b))}
-          style={place}
-          aria-label={action}
-          title={action}
-          data-move={verb && `${verb} ${nameOf(a)} ${nameOf(b)}`}
-          onclick={() => pressCable(a, b)}>
-          {#if isCut(a, b)}<Icon name="unplug" />{:else if verb}<Icon name="scissors" />{/if}
-        </button>{#if remark}
+        {#if scenery.hasKnob(cable)}
+          <button
+            class="knob"
+            class:cut={isCut(a, b)}
+            class:apart={scenery.areApart(a, b) || (scenery.joinsShards(a, b) && !isCut(a, b))}
+            style={place}
+            aria-label={action}
+            title={action}
+            data-move={verb && `${verb} ${nameOf(a)} ${nameOf(b)}`}
+            data-toggles
+            onclick={() => pressCable(a, b)}>
+            {#if isCut(a, b)}<Icon name="unplug" />{:else if verb}<Icon name="scissors" />{/if}
+          </button>
+        {/if}{#if remark}
           <small class="at" style="{place};margin-left:{scenery.labelOffset(a, b)}em">{remark}</small>
         {/if}
       {/each}

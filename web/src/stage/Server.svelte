@@ -204,6 +204,7 @@
     aria-label="{description}. {clickLabel}"
     title={detail === 'tile' ? description : `${clickLabel} ${name}`}
     data-move={clickVerb && `${clickVerb} ${name}`}
+    data-toggles
     onclick={press}></button>
   <div class="box" class:written={isWritten} class:read={isRead} aria-hidden="true">
     <div class="head" class:alone={!hasDisk && !stats && detail !== 'tile'}>
@@ -426,6 +427,7 @@
     left: calc(50% - 0.95em);
     height: 1.75em;
     animation: arrive var(--motion) ease-out;
+    pointer-events: none;
     :global(svg) {
       width: 1.9em;
       height: 1.9em;

@@ -24,7 +24,6 @@
   /** The names of all regions. Each item of `distances` begins with the names of two. */
   const regions = $derived([...new Set(distances.flatMap(([one, other]) => [one, other]))]);
   const crackLines = $derived(scenery.islands.length > 0 ? cracks(plan, scenery.islands) : []);
-  const cables = $derived(scenery.cables.filter((ends) => !ends.some(isRemoved)));
 
   const placeOf = (node: number) => scenery.place(form, node);
   const nodesIn = (region: string) => scenery.nodes.filter((node) => servers[node]?.zone === region);
@@ -50,13 +49,14 @@
     return isIdle(node) && servers[node]?.state === 'removed';
   }
 
-  /** The path of a cable, in two pieces if it is cut. */
-  function cablePath(a: number, b: number): string {
+  /** The path of the cable with this index, in two pieces if it is cut. */
+  function cablePath(cable: number): string {
+    const [a, b] = scenery.cables[cable]!;
     const from = placeOf(a);
     const to = placeOf(b);
     if (!cuts.some(joins(a, b))) return pathThrough(from, to);
 
-    const knob = scenery.knobOf(a, b);
+    const knob = scenery.knobOf(form, cable);
     return pathThrough(from, between(from, to, knob - CUT_HALF)) + pathThrough(between(from, to, knob + CUT_HALF), to);
   }
 </script>
@@ -66,15 +66,17 @@
   {#if written.length > 0}<path class="hull written" d={hullPath(written)} />{/if}
   {#if read.length > 0}<path class="hull read" d={hullPath(read)} />{/if}
   {#each crackLines as crack, index (index)}<path class="crack" d={pathThrough(...crack)} />{/each}
-  {#each cables as [a, b] (`${a}-${b}`)}
-    <!-- A cable is too thin to hit, so a wide, invisible "grip" takes the clicks. -->
-    <!-- svelte-ignore a11y_click_events_have_key_events, a11y_no_static_element_interactions (its knob is a button) -->
-    <path class="grip" d={pathThrough(placeOf(a), placeOf(b))} onclick={() => press(a, b)} />
-    <path
-      class:idle={isIdle(a) || isIdle(b)}
-      class:cut={cuts.some(joins(a, b))}
-      class:apart={scenery.areApart(a, b) || scenery.joinsShards(a, b)}
-      d={cablePath(a, b)} />
+  {#each scenery.cables as [a, b], cable (`${a}-${b}`)}
+    {#if !isRemoved(a) && !isRemoved(b)}
+      <!-- A cable is too thin to hit, so a wide, invisible "grip" takes the clicks. -->
+      <!-- svelte-ignore a11y_click_events_have_key_events, a11y_no_static_element_interactions (its knob is a button) -->
+      <path class="grip" data-toggles d={pathThrough(placeOf(a), placeOf(b))} onclick={() => press(a, b)} />
+      <path
+        class:idle={isIdle(a) || isIdle(b)}
+        class:cut={cuts.some(joins(a, b))}
+        class:apart={scenery.areApart(a, b) || scenery.joinsShards(a, b)}
+        d={cablePath(cable)} />
+    {/if}
   {/each}
   {#each clients as client, index (client.name)}
     <path class="own" class:cut={client.cut_off} d={pathThrough(plan.seats[index]!, placeOf(client.node))} />

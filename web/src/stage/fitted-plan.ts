@@ -18,6 +18,8 @@ export interface FittedPlan extends Plan {
   readonly panels: Box[];
   /** Whether all servers stand in one ring. */
   readonly isRing: boolean;
+  /** Whether a ring is so low that its servers stand nearly in a row, and hide each other's cables. */
+  readonly isFlat: boolean;
 }
 
 export interface Box extends Point {
@@ -49,6 +51,8 @@ const RING_HEIGHT_MAX = 26;
 const TOLERANCE = 0.1;
 /** How many times wider than high a ring may be. */
 const RING_ASPECT_MAX = 1.9;
+/** A ring of three or more servers is flat if it is lower than this share of a cell. */
+const FLAT_BELOW = 0.6;
 /** In pixels: what stays free for the legend. */
 const LEGEND_HEIGHT = 22;
 /** How many different numbers of columns are tried for the panels. */
@@ -57,18 +61,22 @@ const COLUMN_COUNTS_MAX = 4;
 const EMPTY_GRID_WEIGHT = 3;
 
 /**
- * Returns the first plan without overlaps, or else the last one that was tried. `room` is in pixels, and `groups` has
- * every server once.
+ * Returns the first plan without overlaps, or else the last one that was tried. Smaller text is better than a flat
+ * ring, but less detail is not. `room` is in pixels, and `groups` has every server once.
  */
 export function fittedPlan(room: Point, groups: number[][], clientCount: number): FittedPlan {
   let plan: FittedPlan | undefined;
   for (const { detail, fonts } of FONTS) {
+    let flatPlan: FittedPlan | undefined;
     for (const fontPx of fonts) {
       for (const columns of columnCounts(groups.length, room)) {
         plan = arrange(room, fontPx, detail, groups, columns, clientCount);
-        if (!overlaps(plan)) return plan;
+        if (overlaps(plan)) continue;
+        if (!plan.isFlat) return plan;
+        flatPlan ??= plan;
       }
     }
+    if (flatPlan) return flatPlan;
   }
   return plan!;
 }
@@ -145,7 +153,13 @@ function arrange(
     panels: panels.map((panel) => ({ ...inPercent(panel), width: extent.x, height: extent.y })),
     passage: null,
     isRing: hasRings && groups.length === 1,
+    isFlat: hasRings && groups.some((group) => isFlat(group.map((node) => places[node]!), detail)),
   };
+}
+
+function isFlat(ring: Point[], detail: Detail): boolean {
+  const ys = ring.map(({ y }) => y);
+  return ring.length > 2 && Math.max(...ys) - Math.min(...ys) < FLAT_BELOW * CELLS[detail].height;
 }
 
 /**
@@ -162,7 +176,9 @@ function orientedRing(box: Box, count: number, group: number, groups: number): P
 function inRing(box: Box, detail: Detail, ring: Point[]): Point[] {
   const cell = CELLS[detail];
   const height = Math.min(box.height - cell.height, RING_HEIGHT_MAX);
-  const width = Math.min(box.width - cell.width, Math.max(RING_ASPECT_MAX * height, 3 * cell.width));
+  // In a low box, many servers fit only into a ring that is flatter than usual.
+  const neededWidth = Math.max(3, ring.length - 3) * cell.width;
+  const width = Math.min(box.width - cell.width, Math.max(RING_ASPECT_MAX * height, neededWidth));
   return ring.map(({ x, y }) => ({
     x: box.x + box.width / 2 + (x - 0.5) * width,
     y: box.y + (box.height - cell.height) / 2 + cell.top + (y - 0.5) * height,

@@ -12,6 +12,7 @@
  */
 import type { Picture } from 'kv-wasm';
 import { fittedPlan, type Box, type Detail } from './fitted-plan';
+import { placeKnobs, type Cable, type Reach } from './knobs';
 import {
   between,
   FULL_SIZE_SERVERS_MAX,
@@ -43,11 +44,22 @@ const SERVER_EDGE = { x: 600, y: 290 };
 const MARGIN_MAX = 0.38;
 /** How far a label steps aside from a short cable, in em. */
 const LABEL_CLEARANCE = 3.2;
-/** Where a knob is that must avoid the centre of the ring, as a share of its cable. */
-const OFF_CENTRE_KNOB = 0.39;
-
-/** The two servers that a cable joins, the lower one first. */
-type Cable = readonly [a: number, b: number];
+/** The least radius of a knob in pixels and in em, and the least em of a stage that is not fitted, as in the styles. */
+const KNOB_RADIUS_MIN = { px: 12, em: 0.8 };
+const EM_MIN_PX = 12;
+/** How far the largest box of each detail reaches in `Server.svelte`. On a fitted stage, it also has statistics. */
+const REACHES: Record<'fixed' | 'fitted', Record<Detail, Reach>> = {
+  fixed: {
+    all: { side: 4.3, up: 2, down: 3.3 },
+    value: { side: 2.8, up: 2, down: 2.1 },
+    tile: { side: 1.4, up: 1.4, down: 1.2 },
+  },
+  fitted: {
+    all: { side: 4.8, up: 2, down: 3.3 },
+    value: { side: 3, up: 2, down: 2.7 },
+    tile: { side: 1.4, up: 1.4, down: 1.2 },
+  },
+};
 
 /**
  * Whether the servers of a picture are fitted into the measured room of the stage. That applies to a large cluster,
@@ -69,7 +81,11 @@ export class Scenery {
   readonly detail: Detail;
   /** The box behind the servers of each shard. Only a fitted stage has these. */
   readonly panels: Box[];
+  /** How far the box of a server reaches from its place, in em. */
+  readonly reach: Reach;
   private readonly shards: Picture['shards'];
+  /** For each cable, the share of its length at which its knob is, or null if it has no room for one. */
+  private readonly knobs: Record<Form, (number | null)[]>;
 
   /** Two pictures with the same key have the same scenery. */
   static keyOf(picture: Picture, room: Point): string {
@@ -105,6 +121,19 @@ export class Scenery {
     const isOneRing = fitted?.isRing ?? true;
     this.islands = isOneRing ? islandsOf(this.nodes, cuts) : [];
     this.cables = this.drawnCables(cuts);
+
+    this.reach = REACHES[fitted ? 'fitted' : 'fixed'][this.detail];
+    const emPx = fitted ? room.x / fitted.size.x : EM_MIN_PX;
+    const narrowKnobs = this.knobsIn(this.plans.narrow, emPx);
+    this.knobs = { narrow: narrowKnobs, wide: fitted ? narrowKnobs : this.knobsIn(this.plans.wide, emPx) };
+  }
+
+  private knobsIn({ places, size }: Plan, emPx: number): (number | null)[] {
+    return placeKnobs(this.cables, {
+      places: places.map(({ x, y }) => ({ x: (x * size.x) / 100, y: (y * size.y) / 100 })),
+      reach: this.reach,
+      knobRadius: Math.max(KNOB_RADIUS_MIN.em, KNOB_RADIUS_MIN.px / emPx),
+    });
   }
 
   /** A large cluster has too many cables to draw. It shows those within small shards, and a few that are cut. */
@@ -135,12 +164,14 @@ export class Scenery {
     return this.shards.length > 1 && !this.shards.some((shard) => shard.includes(a) && shard.includes(b));
   }
 
-  /** Where on a cable its knob is, the button that cuts it, as a share of the cable's length. */
-  knobOf(a: number, b: number): number {
-    // A cable between opposite servers crosses the centre of the ring. The middles of all such cables are the same
-    // point, so their knobs move off the middle. `islands.length` is the size of the ring, or 0 without a single ring.
-    const crossesCentre = this.islands.length > 2 && 2 * Math.abs(a - b) === this.nodes.length;
-    return crossesCentre ? OFF_CENTRE_KNOB : 0.5;
+  /** Whether the cable with this index has room for a knob, the button that cuts it. */
+  hasKnob(cable: number): boolean {
+    return FORMS.every((form) => this.knobs[form][cable] !== null);
+  }
+
+  /** Where on a cable its knob, its label and its cut are, as a share of its length. */
+  knobOf(form: Form, cable: number): number {
+    return this.knobs[form][cable] ?? 0.5;
   }
 
   private shareSmallShard(a: number, b: number): boolean {
@@ -155,9 +186,15 @@ export class Scenery {
     return isSlantedSide ? LABEL_CLEARANCE * Math.sign(offset) : 0;
   }
 
-  /** The style that puts something on the way from one server to another. */
-  styleAlong(from: number, to: number, share: number): string {
-    return styleOfStill((form) => between(this.place(form, from), this.place(form, to), share));
+  /** The style that puts a server in its place. */
+  styleOfServer(node: number): string {
+    return styleOfStill((form) => this.place(form, node));
+  }
+
+  /** The style that places the knob and the label of the cable with this index. */
+  styleOfKnob(cable: number): string {
+    const [a, b] = this.cables[cable]!;
+    return styleOfStill((form) => between(this.place(form, a), this.place(form, b), this.knobOf(form, cable)));
   }
 
   /** The style that places a message, which travels from the edge of one server to that of the other. */

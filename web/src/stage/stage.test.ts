@@ -1,9 +1,10 @@
 /** Tests that the stage draws plain data. No WebAssembly is loaded here. */
+import fc from 'fast-check';
 import type { Picture, Server } from 'kv-wasm';
 import { render } from 'svelte/server';
 import { expect, test } from 'vitest';
 import { fittedPlan, overlaps } from './fitted-plan';
-import { cracks, FORMS, islandsOf, planOf, sideOf, type Point } from './layout';
+import { between, cracks, FORMS, islandsOf, planOf, RING_SERVERS_MAX, sideOf, type Form, type Point } from './layout';
 import { Scenery } from './scenery';
 import Stage from './Stage.svelte';
 
@@ -49,6 +50,16 @@ test('up to a hundred servers fit the stage of a phone and of a laptop, also in 
     }
 });
 
+test('two shards stand side by side on a low stage, where rows would hide their cables', () => {
+  const shards = [
+    [0, 1, 2],
+    [3, 4, 5],
+  ];
+  const { detail, panels } = fittedPlan({ x: 626, y: 343 }, shards, 0);
+  expect(detail).toBe('all');
+  expect(panels.map(({ x }) => x)).toEqual([0, 50]);
+});
+
 test('a split moves neither a server nor a client, and no crack crosses a cable that works', () => {
   const orientation = (a: Point, b: Point, c: Point) =>
     Math.sign((b.x - a.x) * (c.y - a.y) - (b.y - a.y) * (c.x - a.x));
@@ -71,6 +82,97 @@ test('a split moves neither a server nor a client, and no crack crosses a cable 
       for (const [a, b] of split.cables.filter((cable) => !cable.includes(lone)))
         expect(crack.slice(1).some((to, leg) => cross(crack[leg]!, to, places[a]!, places[b]!))).toBe(false);
   }
+});
+
+/** The picture of a whole cluster, whose servers are dealt out to its shards in turn. The last ones may be in none. */
+function wholeClusterOf(count: number, shardCount: number, unassigned: number, cuts: Picture['cuts']): Picture {
+  const servers = Array<Partial<Server>>(count).fill({ stats: { keys: 0, behind: 0, hints: 0, load: [] } });
+  const members = [...servers.keys()].slice(0, Math.max(count - unassigned, 1));
+  const shards = Array.from({ length: shardCount }, (_, shard) =>
+    members.filter((node) => node % shardCount === shard),
+  );
+  return { ...pictureOf(...servers), shards: shards.filter((shard) => shard.length > 0), cuts };
+}
+
+/** The knobs whose centre lies on a server or on another knob, when an em has this many pixels. */
+function coveredKnobs(scenery: Scenery, form: Form, emPx: number): string[] {
+  const { size, places } = scenery.plans[form];
+  const inEm = ({ x, y }: Point) => ({ x: (x * size.x) / 100, y: (y * size.y) / 100 });
+  const knobs = scenery.cables.flatMap(([a, b], cable) => {
+    const centre = between(places[a]!, places[b]!, scenery.knobOf(form, cable));
+    return scenery.hasKnob(cable) ? { name: `n${a + 1}–n${b + 1}`, ...inEm(centre) } : [];
+  });
+
+  const { side, up, down } = scenery.reach;
+  const radius = Math.max(0.8, 12 / emPx);
+  const covered = knobs.filter((knob) => {
+    const isOnServer = places
+      .map(inEm)
+      .some(({ x, y }) => Math.abs(knob.x - x) <= side && y - up <= knob.y && knob.y <= y + down);
+    const isOnKnob = knobs.some((other) => other !== knob && Math.hypot(other.x - knob.x, other.y - knob.y) <= radius);
+    return isOnServer || isOnKnob;
+  });
+  return covered.map(({ name }) => name);
+}
+
+const cablesWithoutKnob = (scenery: Scenery) => scenery.cables.filter((_, cable) => !scenery.hasKnob(cable));
+
+test('in a figure of the book, each cable has a knob on a point of its own', () => {
+  for (let count = 1; count <= RING_SERVERS_MAX; count += 1)
+    for (let clientCount = 0; clientCount <= 4; clientCount += 1) {
+      const clients = Array.from({ length: clientCount }, (_, client) => ({ node: client % count }));
+      const picture = { ...pictureOf(...Array(count).fill({})), clients } as Picture;
+      const scenery = new Scenery(Scenery.keyOf(picture, { x: 0, y: 0 }));
+
+      expect(cablesWithoutKnob(scenery), `${count} servers`).toEqual([]);
+      for (const form of FORMS) expect(coveredKnobs(scenery, form, 12), `${count} servers, ${form}`).toEqual([]);
+    }
+});
+
+test('in a whole cluster, no knob lies on a server or on another knob, whatever the room, the shards and the cuts', () => {
+  const anyNode = fc.nat(99);
+  const clusters = fc.record({
+    count: fc.oneof(fc.integer({ min: 1, max: 12 }), fc.integer({ min: 1, max: 100 })),
+    shardCount: fc.oneof(fc.nat(4), fc.nat(33)),
+    unassigned: fc.nat(2),
+    cutEnds: fc.array(fc.tuple(anyNode, anyNode), { maxLength: 20 }),
+    room: fc.record({ x: fc.integer({ min: 300, max: 1_600 }), y: fc.integer({ min: 200, max: 900 }) }),
+  });
+
+  const property = fc.property(clusters, ({ count, shardCount, unassigned, cutEnds, room }) => {
+    const cuts = cutEnds.map(([from, to]): [number, number] => [from % count, to % count]);
+    const picture = wholeClusterOf(
+      count,
+      shardCount,
+      unassigned,
+      cuts.filter(([from, to]) => from !== to),
+    );
+    const scenery = new Scenery(Scenery.keyOf(picture, room));
+    expect(coveredKnobs(scenery, 'wide', room.x / scenery.plans.wide.size.x)).toEqual([]);
+  });
+  fc.assert(property, { seed: 1, numRuns: 500 });
+});
+
+test('on a laptop, each cable of one ring or of two small shards has a knob, which a cut does not move', () => {
+  const rooms = [
+    { x: 610, y: 305 },
+    { x: 620, y: 345 },
+    { x: 800, y: 400 },
+  ];
+  for (const room of rooms)
+    for (const [shardCount, countMax] of [
+      [0, RING_SERVERS_MAX],
+      [2, 6],
+    ] as const)
+      for (let count = 2; count <= countMax; count += 1) {
+        const sceneryOf = (cuts: Picture['cuts']) =>
+          new Scenery(Scenery.keyOf(wholeClusterOf(count, shardCount, 0, cuts), room));
+        const knobsOf = (scenery: Scenery) => scenery.cables.map((_, cable) => scenery.styleOfKnob(cable));
+
+        expect(sceneryOf([]).cables).toHaveLength((count * (count - 1)) / 2);
+        expect(cablesWithoutKnob(sceneryOf([])), `${count} servers, ${shardCount} shards, ${room.y} px`).toEqual([]);
+        expect(knobsOf(sceneryOf([[0, 1]]))).toEqual(knobsOf(sceneryOf([])));
+      }
 });
 
 test('clients keep apart, however many share a server', () => {
