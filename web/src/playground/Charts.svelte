@@ -1,10 +1,12 @@
 <script lang="ts" generics="Sample extends Period">
-  // Several charts over one time axis, each with its latest number beside it. Time is counted in frames. The axis marks
-  // each "act", such as "n4 crashed", and is also the timeline: dragging on it goes to another moment.
+  // Several charts over one time axis, each on one line with its name, its latest number and its scale. Time is counted
+  // in frames. The axis marks each "act", such as "n4 crashed", and is also the timeline: dragging on it goes to another
+  // moment.
   import type { Act } from 'kv-wasm';
   import type { Snippet } from 'svelte';
   import { labelsOf, placeOf, within, type Chart, type Period, type Span } from './charts';
   import Plot from './Plot.svelte';
+  import { ticksOf, type Clock } from './time-axis';
 
   interface Props {
     charts: Chart<Sample>[];
@@ -16,6 +18,7 @@
     acts: Act[];
     /** The frames that the axis covers. */
     span: Span;
+    clock?: Clock;
     /** The frame that is shown, and its name for screen readers. */
     position: number;
     positionText?: string;
@@ -25,13 +28,27 @@
     /** What stands before the axis. */
     children: Snippet;
   }
-  const { charts, samples, recent, twin, acts, span, position, positionText, length, seek, children }: Props = $props();
+  const {
+    charts,
+    samples,
+    recent,
+    twin,
+    acts,
+    span,
+    clock = 'run',
+    position,
+    positionText,
+    length,
+    seek,
+    children,
+  }: Props = $props();
   /** The width of the axis in pixels. 600 stands in until the axis is measured. */
   let axisWidth = $state(600);
 
   const shownSamples = $derived(within(samples, span));
   const twinSamples = $derived(within(twin?.samples ?? [], span));
   const shownActs = $derived(acts.filter(({ frame }) => span.from <= frame && frame <= span.to));
+  const ticks = $derived(ticksOf(span, axisWidth, clock));
   /** An SVG path with a vertical line at each act. Both of its coordinates go from 0 to 1. */
   const actMarksPath = $derived(shownActs.map(({ frame }) => `M${placeOf(frame, span).toFixed(4)} 0V1`).join(''));
 
@@ -57,15 +74,14 @@
   }
 </script>
 
-<section aria-label="Charts" style:--charts={charts.length} class:bare={charts.length === 0}>
-  <div class="range">{@render children()}</div>
+<section aria-label="Charts">
+  <div class="rows" class:twinned={twin} class:bare={charts.length === 0}>
+    <div class="range">{@render children()}</div>
 
-  {#each charts as chart (chart.name)}
-    <div class="chart">
+    {#each charts as chart (chart.name)}
       <div class="number">
-        <span class="name">{twin ? chart.name.replace(' and p99', '') : chart.name}</span><span class="short">
-          {chart.shortName}
-        </span>
+        <span class="name">{twin ? chart.shortName : chart.name}</span>
+        <span class="short">{chart.shortName}</span>
         <output
           aria-live="off"
           aria-label={chart.name}
@@ -73,104 +89,114 @@
           {#each numberPartsOf(chart) as part, index (index)}<span>{part}</span>{/each}
         </output>
       </div>
-      <Plot {chart} samples={shownSamples} {twinSamples} {span} marks={actMarksPath} />
-    </div>
-  {/each}
+      <Plot {chart} samples={shownSamples} {twinSamples} {span} />
+    {/each}
 
-  <div class="axis" bind:clientWidth={axisWidth}>
-    <svg viewBox="0 0 1 1" preserveAspectRatio="none" aria-hidden="true"><path d={actMarksPath} /></svg>
-    <ul aria-label="Acts">
-      {#each labelsOf(shownActs, span, axisWidth) as label, index (index)}
-        <li
-          style:left="{label.left}px"
-          style:width="{label.width}px"
-          style:--mark="{placeOf(label.frame, span) * axisWidth - label.left}px">
-          {label.label}
-        </li>
+    <div class="axis" bind:clientWidth={axisWidth}>
+      <svg viewBox="0 0 1 1" preserveAspectRatio="none" aria-hidden="true"><path d={actMarksPath} /></svg>
+      <ul aria-label="Acts">
+        {#each labelsOf(shownActs, span, axisWidth) as label, index (index)}
+          <li
+            style:left="{label.left}px"
+            style:width="{label.width}px"
+            style:--mark="{placeOf(label.frame, span) * axisWidth - label.left}px">
+            {label.label}
+          </li>
+        {/each}
+      </ul>
+      {#each ticks as { frame, text } (frame)}
+        <small class="time" style:left="{100 * placeOf(frame, span)}%" aria-hidden="true">{text}</small>
       {/each}
-    </ul>
-    <input
-      type="range"
-      aria-label="Position in the run"
-      aria-valuetext={positionText}
-      min={span.from}
-      max={span.to}
-      value={position}
-      oninput={drag} />
-    <i style:left="{100 * placeOf(position, span)}%"></i>
+      <input
+        type="range"
+        aria-label="Position in the run"
+        aria-valuetext={positionText}
+        min={span.from}
+        max={span.to}
+        value={position}
+        oninput={drag} />
+      <i style:left="{100 * placeOf(position, span)}%"></i>
+    </div>
   </div>
 </section>
 
 <style>
   section {
-    --name: 12.5px;
-    display: grid;
-    grid-template: 22px repeat(var(--charts), clamp(36px, 4.5vh, 52px)) / 186px minmax(0, 1fr);
-    gap: 7px 8px;
-    padding: 7px 70px 10px 15px;
     border: 1px solid var(--line);
     border-radius: 12px;
     line-height: 1.2;
     white-space: nowrap;
     contain: layout paint;
+    container: charts / inline-size;
+  }
+  /* The first row has the labels of the acts. The times lie in the padding below, and the scales in that on the right. */
+  .rows {
+    --row: clamp(15px, 7.4vh - 26px, 52px);
+    --times: 15px;
+    position: relative;
+    display: grid;
+    grid-template: 21px / 256px minmax(0, 1fr);
+    grid-auto-rows: var(--row);
+    gap: clamp(4px, 0.8vh, 7px) 10px;
+    margin: 4px 66px calc(var(--times) + 2px) 12px;
+  }
+  .twinned {
+    grid-template-columns: 206px minmax(0, 1fr);
   }
   .range {
     display: flex;
+    grid-column: 1 / -1;
     align-items: center;
-    gap: 0.5em;
     color: var(--muted);
     font-size: 12px;
     :global(:is(button, select) + span) {
       display: none;
     }
   }
-  .chart {
-    display: grid;
-    grid-column: 1 / -1;
-    grid-template-columns: subgrid;
-  }
   .number {
-    display: grid;
-    align-content: center;
+    display: flex;
+    align-items: baseline;
+    align-self: center;
+    justify-content: space-between;
+    gap: 4px;
     color: var(--soft);
-    font-size: var(--name);
+    font-size: 12.5px;
+  }
+  .name,
+  .short {
+    overflow: hidden;
+    text-overflow: ellipsis;
   }
   .short {
     display: none;
   }
   output {
     color: var(--ink);
-    font-size: 18px;
+    font-size: 14px;
     font-weight: 700;
     font-variant-numeric: tabular-nums;
+    span + span {
+      font-size: 12.5px;
+      font-weight: 400;
+    }
   }
-  /* The axis lies on top of all plots, so that a drag anywhere on them moves the position. */
+  /* The axis lies on top of all plots, so that a mark runs through them, and a drag anywhere moves the position. */
   .axis {
-    position: relative;
-    grid-area: 1 / 2 / -1;
+    position: absolute;
+    grid-column: 2;
+    inset: 0;
     svg {
       position: absolute;
-      top: 18px;
+      top: 20px;
       width: 100%;
-      height: 11px;
+      height: calc(100% - 20px);
+      overflow: visible;
       stroke: var(--wire);
+      stroke-dasharray: 3 3;
     }
     path {
       vector-effect: non-scaling-stroke;
     }
-  }
-  /* The axis covers the rows of the charts, so the grid would not put the charts there by itself. */
-  .chart:nth-of-type(2) {
-    grid-row: 2;
-  }
-  .chart:nth-of-type(3) {
-    grid-row: 3;
-  }
-  .chart:nth-of-type(4) {
-    grid-row: 4;
-  }
-  .chart:nth-of-type(5) {
-    grid-row: 5;
   }
   li {
     position: absolute;
@@ -188,15 +214,23 @@
     top: 100%;
     left: calc(var(--mark) - 5px);
     border: 4px solid transparent;
-    border-top: 7px solid var(--soft);
+    border-top: 6px solid var(--soft);
     content: '';
+  }
+  .time {
+    position: absolute;
+    top: 100%;
+    color: var(--muted);
+    font-size: 11px;
+    line-height: calc(var(--times) + 2px);
+    translate: -50%;
   }
   /* The invisible slider sticks out by half its thumb on each side, so that the pointer and the line meet. */
   input {
     position: absolute;
     left: -8px;
     width: calc(100% + 16px);
-    height: 100%;
+    height: calc(100% + var(--times));
     opacity: 0;
     cursor: ew-resize;
     touch-action: pan-y;
@@ -225,65 +259,17 @@
     outline: 3px solid var(--new);
     outline-offset: 2px;
   }
-  .bare {
-    grid-template: 30px / 100px minmax(0, 1fr);
-    padding: 6px 20px 4px 15px;
-  }
-  .bare .axis {
-    background: linear-gradient(var(--cable) 0 0) 0 22px / 100% 2px no-repeat;
-  }
 
-  /* With less room, the charts are one row of tiles below the axis. */
-  @media (height < 780px), (width <= 1000px) {
-    section:not(.bare) {
-      /* This hides the labels of the scale in `Plot`. */
-      --scale: none;
-      grid-template: 28px 38px / repeat(var(--charts), minmax(0, 1fr));
-      gap: 3px 16px;
-      padding: 4px 14px 7px;
-      .range {
-        position: absolute;
-        top: 15px;
-        left: 14px;
-      }
-      .axis {
-        grid-area: 1 / 1 / 2 / -1;
-        margin-left: 104px;
-        background: linear-gradient(var(--cable) 0 0) 0 22px / 100% 2px no-repeat;
-      }
-      .chart {
-        grid-row: 2;
-        grid-column: auto;
-        grid-template-columns: auto minmax(0, 1fr);
-        gap: 8px;
-      }
-    }
-    section {
-      --name: 12px;
+  /* With little width, the names are short, and each chart has one number. */
+  @container charts (width < 480px) {
+    .rows {
+      --row: 15px;
+      grid-template-columns: 132px minmax(0, 1fr);
+      gap: 3px 8px;
+      margin-inline: 8px 56px;
     }
     .number {
-      min-width: 7.5em;
-    }
-    output {
-      font-size: 16px;
-    }
-  }
-  @media (width <= 1000px) {
-    section:not(.bare) {
-      --name: 11px;
-      grid-template-rows: 26px auto;
-      gap: 0 8px;
-      padding: 2px 8px 4px;
-      .range {
-        display: none;
-      }
-      .axis {
-        margin-left: 0;
-      }
-      .chart {
-        grid-template: auto 13px / minmax(0, 1fr);
-        gap: 2px;
-      }
+      font-size: 11px;
     }
     .name,
     output span + span {
@@ -293,7 +279,16 @@
       display: block;
     }
     output {
-      font-size: 14px;
+      font-size: 12.5px;
+    }
+  }
+
+  /* Without charts, only the timeline is left. */
+  .rows.bare {
+    grid-template: 26px / 110px minmax(0, 1fr);
+    margin-right: 24px;
+    .axis {
+      background: linear-gradient(var(--cable) 0 0) 0 22px / 100% 2px no-repeat;
     }
   }
 </style>

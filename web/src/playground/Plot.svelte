@@ -1,6 +1,6 @@
 <script lang="ts" generics="Sample extends Period">
-  // The lines of one chart, with a vertical mark at each act, such as "n4 crashed". If the run has a twin (a copy with
-  // other settings), the twin's main line is dashed.
+  // The lines of one chart, and the top of its scale. If the run has a twin (a copy with other settings), the twin's
+  // main line is dashed. All paths lie in a box of 1 by 1, which is stretched to fit.
   import { highestOf, pathsOf, roundUp, type Chart, type Period, type Span } from './charts';
 
   interface Props {
@@ -8,10 +8,8 @@
     samples: Sample[];
     twinSamples: Sample[];
     span: Span;
-    /** The SVG path of the marks. Like all paths here, it lies in a box of 1 by 1, which is stretched to fit. */
-    marks: string;
   }
-  const { chart, samples, twinSamples, span, marks }: Props = $props();
+  const { chart, samples, twinSamples, span }: Props = $props();
 
   const top = $derived(roundUp(Math.max(highestOf(chart, samples), highestOf(chart, twinSamples))));
   const paths = $derived(chart.lines.map((line) => pathsOf(samples, line, span, top)));
@@ -21,7 +19,6 @@
   <svg viewBox="0 0 1 1" preserveAspectRatio="none">
     <path class="base" d="M0 1H1" />
     <path class="area" d={paths.at(-1)!.area} />
-    <path class="marks" d={marks} />
     {#each paths as { line }, index (index)}<path class:faint={index > 0} d={line} />{/each}
     <path class="twin" d={pathsOf(twinSamples, chart.lines[0]!, span, top).line} />
   </svg>
@@ -58,21 +55,15 @@
   .faint {
     stroke-width: 1;
   }
-  .marks,
-  .twin {
-    stroke: var(--wire);
-    stroke-width: 1;
-    stroke-dasharray: 3 3;
-  }
   .twin {
     stroke: var(--ink);
     stroke-width: 1.5;
+    stroke-dasharray: 3 3;
   }
   small {
     position: absolute;
     top: -0.15em;
-    left: calc(100% + 9px);
-    display: var(--scale, block);
+    left: calc(100% + 8px);
     color: var(--muted);
     font-size: 11px;
     white-space: nowrap;

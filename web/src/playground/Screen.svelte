@@ -19,6 +19,7 @@
 
 <script lang="ts">
   import type { Overview } from 'kv-wasm';
+  import { guardDoubleClicks } from '../stage/double-clicks';
 
   interface Props {
     header: Snippet;
@@ -39,9 +40,12 @@
   let chosenTab = $state('Settings');
   /** The part that is shown. The chosen one may be gone, because not every cluster has commands. */
   const shownTab = $derived(tabNames.includes(chosenTab) ? chosenTab : 'Views');
+
+  /** The views and the commands together are as high as the cluster. */
+  let clusterHeight = $state(0);
 </script>
 
-<div class="page">
+<div class="page" {@attach guardDoubleClicks}>
   {@render header()}
   {#if parts}
     <div
@@ -51,7 +55,7 @@
       data-part={shownTab}
       data-keyspace={keyspace}>
       <div class="toolbar">{@render parts.toolbar()}</div>
-      <div class="cluster">{@render parts.cluster()}</div>
+      <div class="cluster" bind:clientHeight={clusterHeight}>{@render parts.cluster()}</div>
       <div class="effects">{@render parts.charts()}</div>
 
       <div class="turns" role="group" aria-label="Part of the playground">
@@ -61,7 +65,7 @@
       </div>
       <div class="causes">{@render parts.settings()}</div>
       <div class="closer">{@render parts.views()}</div>
-      {#if parts.commands}<div class="commands">{@render parts.commands()}</div>{/if}
+      {#if parts.commands}<div class="commands" style:--column="{clusterHeight}px">{@render parts.commands()}</div>{/if}
     </div>
   {:else}
     {@render waiting()}
@@ -87,14 +91,16 @@
   }
   .parts {
     --gap: clamp(6px, 1.1vh, 12px);
+    /* The height of the command line at rest: three lines and the examples. */
+    --three-lines: 100px;
     display: grid;
     flex: 1;
     grid-template:
       'causes toolbar toolbar' auto
       'causes cluster closer' minmax(0, var(--views, 12fr))
-      'causes cluster commands' minmax(110px, 8fr)
+      'causes cluster commands' minmax(var(--three-lines), var(--commands, 8fr))
       'causes effects effects' auto
-      / clamp(250px, 18.6vw, 300px) minmax(0, 1fr) var(--side, clamp(310px, 25vw, 460px));
+      / clamp(250px, 18.6vw, 300px) minmax(0, 1fr) var(--side, clamp(310px, 27vw, 460px));
     gap: var(--gap) 14px;
     min-height: 0;
     padding: var(--gap) 16px var(--gap) 14px;
@@ -112,7 +118,7 @@
     flex-wrap: wrap;
     grid-area: toolbar;
     align-items: center;
-    gap: 6px 18px;
+    gap: 6px 12px;
     --small: 14px;
   }
   .cluster {
@@ -134,17 +140,19 @@
     overflow-y: auto;
     scrollbar-width: thin;
   }
-  .closer,
-  .commands {
+  .closer {
     display: flex;
     flex-direction: column;
+    grid-area: closer;
     contain: strict;
   }
-  .closer {
-    grid-area: closer;
-  }
+  /* The command line may grow upwards out of this box, as far as the tabs of the views. */
   .commands {
+    --grown-max: calc(var(--column) - 34px);
+    position: relative;
+    z-index: 1;
     grid-area: commands;
+    contain: size layout style;
   }
   /* Without commands, the views take their room too. */
   .closer:last-child {
@@ -154,6 +162,20 @@
     display: none;
   }
 
+  /* In a low window, the views get all the height that the command line can spare. */
+  @media (height < 800px) {
+    .parts {
+      --commands: var(--three-lines);
+    }
+  }
+
+  /* The toolbar keeps to one row. */
+  @media (width < 1400px) {
+    .toolbar {
+      --small: 13px;
+    }
+  }
+
   /* Twins need the whole width, and each has its diagram with it. */
   @media (width > 1000px) {
     .twinned {
@@ -161,7 +183,7 @@
         'causes toolbar toolbar'
         'causes cluster cluster'
         'causes effects commands';
-      grid-template-rows: auto minmax(0, 1fr) minmax(96px, auto);
+      grid-template-rows: auto minmax(0, 1fr) minmax(var(--three-lines), auto);
       .closer {
         display: none;
       }
@@ -210,7 +232,6 @@
     }
     .toolbar {
       gap: 4px 8px;
-      --small: 13px;
     }
     .cluster {
       font-size: 13px;
@@ -239,11 +260,14 @@
       grid-area: part;
       contain: size;
     }
-    .parts[data-part='Settings'] .causes {
+    .commands {
+      --grown-max: 100%;
+    }
+    .parts[data-part='Settings'] .causes,
+    .parts[data-part='Commands'] .commands {
       display: block;
     }
-    .parts[data-part='Views'] .closer,
-    .parts[data-part='Commands'] .commands {
+    .parts[data-part='Views'] .closer {
       display: flex;
     }
   }

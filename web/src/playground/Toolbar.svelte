@@ -9,13 +9,29 @@
     choose: (tab: Tab) => void;
     /** The names of the members. The last one is removed first. */
     members: string[];
-    /** Without these, the buttons are disabled. */
-    add: (() => void) | undefined;
+    /** Without these, the buttons are disabled. If `add` returns a promise, the next addition waits for it. */
+    add: (() => void | Promise<void>) | undefined;
     remove: ((name: string) => void) | undefined;
     /** What stands between the buttons in place of the plain number. */
     children?: Snippet;
   }
   const { current, choose, members, add, remove, children }: Props = $props();
+
+  /** Settles once the latest addition has ended. */
+  let latestAddition = Promise.resolve();
+  /** The members that the current series of clicks has not removed yet. */
+  let remaining: string[] = [];
+
+  /** Which server comes next depends on the previous addition, whose result a quick second click has not seen. */
+  function addInTurn() {
+    latestAddition = Promise.allSettled([latestAddition]).then(() => add?.());
+  }
+
+  /** A server stays in `members` until the cluster knows that it leaves. So a series of clicks keeps its own list. */
+  function removeLast({ detail: clickCount }: MouseEvent) {
+    if (clickCount < 2) remaining = [...members];
+    if (remaining.length > 1) remove?.(remaining.pop()!);
+  }
 </script>
 
 <nav aria-label="Kind of cluster">
@@ -30,11 +46,13 @@
     aria-label="Remove a server"
     title="Remove {members.at(-1)}"
     disabled={!remove || members.length < 2}
-    onclick={() => remove?.(members.at(-1)!)}>
+    onclick={removeLast}>
     −
   </button>
   {#if children}{@render children()}{:else}<b>{members.length}</b>{/if}
-  <button class="plain-button" aria-label="Add a server" title="Add a server" disabled={!add} onclick={add}>+</button>
+  <button class="plain-button" aria-label="Add a server" title="Add a server" disabled={!add} onclick={addInTurn}>
+    +
+  </button>
 </div>
 
 <style>
@@ -45,7 +63,7 @@
     background: var(--field);
     button {
       flex: auto;
-      padding: 0.25em clamp(0.4em, 1.2vw, 1.4em);
+      padding: 0.25em clamp(0.4em, 3vw - 30px, 1.4em);
       border-radius: 7px;
       color: var(--soft);
       font-size: var(--small);

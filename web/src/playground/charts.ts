@@ -18,7 +18,7 @@ type Line<S> = (sample: S) => number | null;
 
 export interface Chart<S> {
   name: string;
-  /** The name on a phone. */
+  /** The name on a phone, and beside the numbers of a twin. */
   shortName: string;
   /** The name of the CSS variable with the chart's colour. */
   colour: 'good' | 'new' | 'harm' | 'old';
