@@ -112,10 +112,10 @@ test('typing after a click or a selection in the output goes to the prompt', asy
 
   await line.dblclick({ position: { x: 40, y: 8 } });
   await page.keyboard.press('Control+c');
-  await page.keyboard.type('banana ');
+  await page.keyboard.type('kv put banana ');
   await line.dblclick({ position: { x: 40, y: 8 } });
   await page.keyboard.press('Control+v');
-  await expect(prompt(page)).toHaveValue('banana delete');
+  await expect(prompt(page)).toHaveValue('kv put banana delete');
 });
 
 test('a line that is too long for the simulator is refused, and stays whole', async ({ page, open }) => {

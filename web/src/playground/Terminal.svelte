@@ -22,7 +22,15 @@
     /** Carries out the words after `kv`. */
     run: (words: string) => void;
   }
-  const { printed: given, isWaiting, keyspace, key, prefix, bytesMax = Infinity, run }: Props = $props();
+  const {
+    printed: givenPrinted,
+    isWaiting: givenIsWaiting,
+    keyspace,
+    key,
+    prefix,
+    bytesMax = Infinity,
+    run,
+  }: Props = $props();
 
   /** A command and its answer are long if they have more lines than this. */
   const SHORT_LINES_MAX = 3;
@@ -40,9 +48,10 @@
   const enteredLines: string[] = [];
   let recalledIndex = 0;
 
-  // The prop may be set anew in every frame, but a derived value notifies its readers only if it is another array.
+  // The props may be set anew in every frame, but a derived value notifies its readers only if it has changed.
   // So the effects below run only for new output, and the reader can scroll back while the run goes on.
-  const printed = $derived(given);
+  const printed = $derived(givenPrinted);
+  const isWaiting = $derived(givenIsWaiting);
   const examples = $derived(examplesOf({ key, prefix, keyspace, printed }));
 
   /** The lines from the latest command on. If that command has left the screen, these are all lines. */

@@ -153,7 +153,14 @@ function arrange(
     panels: panels.map((panel) => ({ ...inPercent(panel), width: extent.x, height: extent.y })),
     passage: null,
     isRing: hasRings && groups.length === 1,
-    isFlat: hasRings && groups.some((group) => isFlat(group.map((node) => places[node]!), detail)),
+    isFlat:
+      hasRings
+      && groups.some((group) =>
+        isFlat(
+          group.map((node) => places[node]!),
+          detail,
+        ),
+      ),
   };
 }
 
