@@ -135,7 +135,7 @@
     --times: 15px;
     position: relative;
     display: grid;
-    grid-template: 21px / 256px minmax(0, 1fr);
+    grid-template: 21px / 266px minmax(0, 1fr);
     grid-auto-rows: var(--row);
     gap: clamp(4px, 0.8vh, 7px) 10px;
     margin: 4px 66px calc(var(--times) + 2px) 12px;

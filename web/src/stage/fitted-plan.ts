@@ -53,6 +53,8 @@ const TOLERANCE = 0.1;
 const RING_ASPECT_MAX = 1.9;
 /** A ring of three or more servers is flat if it is lower than this share of a cell. */
 const FLAT_BELOW = 0.6;
+/** How many times wider than high a panel may be, if its ring is turned. */
+const TURNED_ASPECT_MAX = 1.4;
 /** In pixels: what stays free for the legend. */
 const LEGEND_HEIGHT = 22;
 /** How many different numbers of columns are tried for the panels. */
@@ -170,12 +172,12 @@ function isFlat(ring: Point[], detail: Detail): boolean {
 }
 
 /**
- * The ring of a group, in a box of 1 by 1. In a panel that is higher than wide, the ring is turned on its side, and
- * every second ring is mirrored to face its neighbour. Fewer servers then hide a cable.
+ * The ring of a group, in a box of 1 by 1. Unless its panel is much wider than high, the ring is turned on its side,
+ * and every second ring is mirrored to face its neighbour. Fewer servers then hide a cable.
  */
 function orientedRing(box: Box, count: number, group: number, groups: number): Point[] {
   const ring = ringOf(count);
-  if (groups === 1 || box.height < box.width) return ring;
+  if (groups === 1 || box.width > TURNED_ASPECT_MAX * box.height) return ring;
   return ring.map(({ x, y }) => ({ x: group % 2 === 0 ? 1 - y : y, y: x }));
 }
 
