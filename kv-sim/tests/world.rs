@@ -305,7 +305,7 @@ fn an_impossible_action_is_refused_with_a_reason_and_changes_nothing() {
     for (command, reason) in [
         ("crash n3", "n3 is already down"),
         ("restart n1", "n1 is running"),
-        ("crash n4", "no node number 3"),
+        ("crash n4", "there is no node n4; the last one is n3"),
         ("cut n2 n2", "no link to itself"),
         ("cut n1 n2", "the link from n1 to n2 is already cut"),
         ("reconnect n2 n1", "the link from n2 to n1 is not cut"),
@@ -318,8 +318,8 @@ fn an_impossible_action_is_refused_with_a_reason_and_changes_nothing() {
         ("workload writes=0/0", "share from 0 to 1"),
         ("set n1 read_quorum=4", "cannot exceed replicas"),
         ("set n3 read_quorum=1", "n3 is down"),
-        ("get n10 k", "no node number 9"),
-        ("fill n4 free=0", "no node number 3"),
+        ("get n10 k", "no node n10;"),
+        ("fill n4 free=0", "no node n4;"),
         ("slow n1 90s", "at most 60000 ms"),
         (&format!("flip n1 file={table} offset=0 bit=0"), "no such file: table 77"),
         (&format!("flip n1 file={log} offset=1000000000000 bit=0"), "counted from 0"),
@@ -347,8 +347,8 @@ fn an_impossible_fault_is_refused_with_a_reason_and_changes_nothing() {
     for (command, reason) in [
         ("pause n3", "n3 is down"),
         ("resume n1", "n1 is not suspended"),
-        ("pause n8", "no node number 7"),
-        ("wipe n4", "no node number 3"),
+        ("pause n8", "no node n8;"),
+        ("wipe n4", "no node n4;"),
         ("link n1 n2 latency=9ms..3ms", "shortest latency"),
         ("link n1 n2 lose=3/2", "share from 0 to 1"),
         ("unlink n2 n2", "no link to itself"),
@@ -492,7 +492,7 @@ fn a_run_with_impossible_actions_cannot_be_replayed() {
         World::replay(&run).unwrap_err().0
     };
     assert!(message(&[(5, Action::Restart { node: 0 })]).contains("running"));
-    assert!(message(&[(5, Action::Cut { from: 0, to: 77 })]).contains("no node number 77"));
+    assert!(message(&[(5, Action::Cut { from: 0, to: 77 })]).contains("no node n78;"));
     assert!(message(&[(5, Action::Heal), (4, Action::Heal)]).contains("not sorted by time"));
     assert!(message(&[(2 * SECOND, Action::Heal)]).contains("not sorted by time"));
     let mut endless = world(busy(1)).run();

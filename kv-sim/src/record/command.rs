@@ -10,6 +10,7 @@
 
 mod arrangement;
 mod bugs;
+mod encoded;
 mod lexer;
 mod operation;
 
@@ -174,7 +175,8 @@ impl Action {
     /// The command for this action, if parsing it gives the same action again.
     ///
     /// Returns `None` if a key or value is long or is not text. Also returns `None` for `ClientWith`, `Scan` and `Ask`,
-    /// which only the command line and applications use, and whose text leaves out details.
+    /// which only the command line and applications use, and whose text leaves out details. These have only an
+    /// [encoded command](Self::encoded_command).
     #[must_use]
     pub fn command(&self) -> Option<String> {
         let is_exact = match self {
@@ -310,6 +312,7 @@ fn other_command(
             Action::Fill { node: node_of(node)?, free: number(free)? }
         }
         ("silence", [from, to], []) => Action::Silence { from: node_of(from)?, to: node_of(to)? },
+        ("encoded", [text], []) => encoded::parse(text)?,
         ("vary", [], []) => Action::Vary,
         ("arrange", [], pairs) => Action::Arrange(Arrangement::parse(pairs)?.into()),
         ("add", [], []) => Action::Add,
@@ -716,6 +719,9 @@ mod tests {
         assert_eq!(put(b"k", b"\xff").command(), None);
         assert_eq!(put(&[b'k'; 201], b"").command(), None);
         assert!(put(&[b'k'; 201], b"").to_string().len() < 220);
+
+        let binary = put(&[b'k'; 201], b"\xff");
+        assert_eq!(Action::parse(&world, &binary.encoded_command()), Ok(binary));
     }
 
     #[test]
@@ -726,6 +732,7 @@ mod tests {
             ("crash", "crash is not a command, or its arguments are wrong"),
             ("crash 1", "1 is not a node; nodes are named n1, n2, …"),
             ("put n1 \"k", "a quote is not closed"),
+            ("encoded ____", "the encoded action is damaged; copy the line again"),
             ("put n1 \"\\u{110000}\" 1", "\\u{110000} is not a character"),
             ("network lose=0.0025", "0.0025 has more than three decimals"),
         ] {

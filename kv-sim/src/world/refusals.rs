@@ -176,7 +176,8 @@ fn check_bit(machine: &Machine, file: FileId, offset: u64, bit: u8) -> Result<()
 /// The machine of a node, if the run has such a node.
 fn machine(testbed: &Testbed, node: u16) -> Result<&Machine, ActionRefused> {
     testbed.machines().get(usize::from(node)).ok_or_else(|| {
-        let last = testbed.nodes() - 1;
-        ActionRefused(format!("there is no node number {node}; the numbers go from 0 to {last}"))
+        // Names count from 1, and indices from 0.
+        let missing = u32::from(node) + 1;
+        ActionRefused(format!("there is no node n{missing}; the last one is n{}", testbed.nodes()))
     })
 }
