@@ -37,6 +37,9 @@ pub enum Claim {
     /// A change of members or copies gave `moved` of all `keys` an owner that they did not have before.
     Moved { moved: u64, keys: u64 },
 
+    /// These members are in no shard of `causal`.
+    Shardless(Vec<u16>),
+
     /// Gossip has carried this heartbeat of `origin`, or a later one, to `informed` servers. That took `rounds` rounds.
     News { origin: u16, heartbeat: u64, informed: u64, rounds: u64 },
 
@@ -102,6 +105,8 @@ pub enum Change {
     Wiped,
     /// The faults of the server's clock and disk were ended.
     Repaired,
+    /// Some cables of the server were repaired, while other cables stay cut.
+    Reconnected,
     /// The server's election timer was made to run out.
     TimedOut,
     Added,

@@ -14,7 +14,7 @@ pub(crate) mod click_actions;
 pub(crate) mod clients;
 mod cluster;
 pub(crate) mod commits;
-mod copies;
+pub(crate) mod copies;
 mod disks;
 pub(crate) mod events;
 mod experiments;

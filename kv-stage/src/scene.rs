@@ -16,7 +16,6 @@ mod picture;
 mod sample;
 
 use kv_sim::ActionRefused;
-use kv_sim::config::refuse;
 use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 
@@ -220,6 +219,23 @@ pub struct Caption {
     pub frame: u32,
     /// The text, with Markdown's bold and links.
     pub text: String,
+    /// The diagram that opens with the caption.
+    #[serde(default)]
+    #[tsify(optional)]
+    pub view: CaptionView,
+}
+
+/// What becomes of the diagram when a caption appears.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, Tsify)]
+#[serde(rename_all = "snake_case")]
+pub enum CaptionView {
+    /// The diagram stays as it is.
+    #[default]
+    Unchanged,
+    /// No diagram is shown.
+    Closed,
+    /// This diagram is shown.
+    Open(Focus),
 }
 
 /// Something that happened in a step.
@@ -358,6 +374,25 @@ impl Tone {
     }
 }
 
+/// Which diagram the reader looks at, and which part of it.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, Tsify)]
+pub struct Focus {
+    /// The kind of diagram.
+    pub view: View,
+    /// The node whose storage or Merkle trees are shown.
+    pub node: u16,
+    /// The node whose Merkle trees are compared with those of `node`; by default, one that differs. In the
+    /// gossip view, the node whose heartbeats are followed.
+    #[tsify(optional)]
+    pub peer: Option<u16>,
+    /// The partition that is opened in these trees; by default, one that differs.
+    #[tsify(optional)]
+    pub partition: Option<u16>,
+    /// The bucket that is opened in that partition; by default, one that differs.
+    #[tsify(optional)]
+    pub bucket: Option<u16>,
+}
+
 /// A kind of diagram.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, Tsify)]
 #[serde(rename_all = "snake_case")]
@@ -374,17 +409,33 @@ pub enum View {
 }
 
 impl View {
+    const ALL: [Self; 8] = [
+        Self::Log,
+        Self::SpaceTime,
+        Self::Versions,
+        Self::Storage,
+        Self::Ring,
+        Self::Merkle,
+        Self::Gossip,
+        Self::Leases,
+    ];
+
     pub(crate) fn parse(name: &str) -> Result<Self, ActionRefused> {
-        Ok(match name {
-            "log" => Self::Log,
-            "space_time" => Self::SpaceTime,
-            "versions" => Self::Versions,
-            "storage" => Self::Storage,
-            "ring" => Self::Ring,
-            "merkle" => Self::Merkle,
-            "gossip" => Self::Gossip,
-            "leases" => Self::Leases,
-            _ => return refuse(format!("there is no view named {name}")),
-        })
+        let found = Self::ALL.into_iter().find(|view| view.name() == name);
+        found.ok_or_else(|| ActionRefused(format!("there is no view named {name}")))
+    }
+
+    /// The name of the view in scripts.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Log => "log",
+            Self::SpaceTime => "space_time",
+            Self::Versions => "versions",
+            Self::Storage => "storage",
+            Self::Ring => "ring",
+            Self::Merkle => "merkle",
+            Self::Gossip => "gossip",
+            Self::Leases => "leases",
+        }
     }
 }

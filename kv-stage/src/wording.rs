@@ -58,6 +58,13 @@ impl Claim {
             }
             Self::Setting { label, value } => format!("{label} was set to {value}"),
             Self::ChangeFailed(error) => format!("the change failed: {}", cause(error)),
+            Self::Moved { moved: 0, .. } => "the change ended: no key needed a new copy".into(),
+            Self::Shardless(nodes) => {
+                let servers = with_verb(nodes, "is", "are");
+                format!(
+                    "{servers} in no shard, and will get keys only when the shard count changes"
+                )
+            }
             Self::Moved { moved, keys } => {
                 format!("the move ended: {moved} of {} moved", count(*keys, "key"))
             }
@@ -129,6 +136,7 @@ impl Change {
             Self::Woke => "woke up",
             Self::Wiped => "lost all data",
             Self::Repaired => "got a working clock and disk",
+            Self::Reconnected => "regained contact",
             Self::TimedOut => "timed out",
             Self::Added => "began to join",
             Self::AskedToLeave => "got the order to leave",

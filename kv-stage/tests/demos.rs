@@ -2,12 +2,12 @@
 
 use kv_core::model::Keyspace;
 use kv_stage::Tape;
-use kv_stage::scene::Caption;
+use kv_stage::scene::{Caption, CaptionView, Focus, View};
 
 use crate::{Reader, assert_has, one_key, said, script, step, tab};
 
 fn caption(frame: u32, text: &str) -> Caption {
-    Caption { frame, text: text.into() }
+    Caption { frame, text: text.into(), view: CaptionView::Unchanged }
 }
 
 /// Opens the script that a tape writes of its run, and checks that it ends in the same way.
@@ -105,6 +105,45 @@ fn each_frame_survives_the_script_and_no_caption_adds_a_line() {
 }
 
 #[test]
+fn each_caption_keeps_its_own_view() {
+    let ring = Focus { view: View::Ring, node: 0, peer: None, partition: None, bucket: None };
+    let merkle =
+        Focus { view: View::Merkle, node: 1, peer: Some(2), partition: Some(4), bucket: Some(0) };
+    let views = [
+        CaptionView::Open(ring),
+        CaptionView::Open(merkle),
+        CaptionView::Closed,
+        CaptionView::Unchanged,
+    ];
+    let captions: Vec<Caption> =
+        (0..).zip(views).map(|(frame, view)| Caption { view, ..caption(frame, "Look.") }).collect();
+
+    let mut author = one_key(3);
+    author.wait(100);
+    let text = author.script_with("A demo", &captions);
+    assert_has(&text, "at 0.01s open merkle n2 peer=n3 partition=4 bucket=0");
+
+    let demo = Tape::new(&text, 0).unwrap();
+    assert_eq!(demo.overview().captions, captions);
+    assert_eq!(demo.script_with("A demo", &captions), text);
+}
+
+#[test]
+fn a_mistyped_command_line_still_plays_but_fails_the_check() {
+    for lines in
+        ["kv ptu cart milk\nlab", "at 1s kv ptu cart milk\nlab", "do Go\nkv ptu cart milk\ntake"]
+    {
+        let tape = Tape::new(&format!("title x\ncluster nodes=1\n{lines}"), 0).unwrap();
+        let error = tape.rehearse().unwrap_err();
+        assert_eq!(error.line, Some(if lines.starts_with("do") { 4 } else { 3 }));
+        assert_has(&error.reason, "Did you mean put?");
+    }
+
+    let right = "title x\ncluster\nshow strong a\ndo Go\nname b by timer\nkv put a 1 --if-absent --addr {b}\ntake";
+    Tape::new(right, 0).unwrap().rehearse().unwrap();
+}
+
+#[test]
 fn a_mistake_in_a_recorded_run_names_its_line() {
     for (line, reason) in [
         ("at soon crash n1", "needs a time"),
@@ -112,6 +151,8 @@ fn a_mistake_in_a_recorded_run_names_its_line() {
         ("at 1s", "needs a command"),
         ("pin read_quorum", "needs a slider and a value"),
         ("at 0.5s shout", "not a command"),
+        ("at 1s open ring", "must follow a caption at 1s"),
+        ("at 1s crash n4", "there is no node n4; the last one is n1"),
     ] {
         let tape = Tape::new(&format!("title x\ncluster nodes=1\n{line}\nlab"), 0);
         let error = tape.and_then(|tape| tape.rehearse()).unwrap_err();

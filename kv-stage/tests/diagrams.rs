@@ -1,5 +1,6 @@
 //! Each diagram shows its mechanism at work.
 
+use kv_core::model::Keyspace;
 use kv_stage::Tape;
 use kv_stage::challenge::{Core, Game};
 use kv_stage::diagram::raft_log::LogRow;
@@ -8,7 +9,7 @@ use kv_stage::diagram::storage::entries::{Entries, Entry};
 use kv_stage::diagram::{Diagram, Focus, View};
 use kv_stage::scene::State;
 
-use crate::{Reader, assert_has, one_key, said, script, step};
+use crate::{Reader, assert_has, one_key, said, script, step, tab};
 
 /// The diagram of a kind, about a node.
 macro_rules! diagram {
@@ -101,6 +102,27 @@ fn the_space_time_diagram_shows_the_read_with_which_a_write_begins() {
     assert!(
         diagram.arrows.iter().any(|arrow| arrow.to.0 == first.from.0 && arrow.from.1 == first.to.1)
     );
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_space_time_diagram_of_raft_shows_entries_under_load_and_then_the_election() {
+    let words = |tape: &Tape| {
+        let arrows = diagram!(tape, SpaceTime, 0).arrows;
+        arrows.into_iter().map(|arrow| arrow.word.text).collect::<Vec<_>>().join(", ")
+    };
+    let mut tape = tab(Keyspace::Strong, 1);
+    let pace = tape.look().pace;
+
+    assert_eq!(tape.wait(2_000).pace, pace, "these messages must not slow time down");
+    assert_has(&words(&tape), "entry … ok");
+
+    tape.act("experiment crash_leader").unwrap();
+    while !tape.story().contains("became the leader") {
+        tape.wait(100);
+    }
+    assert_has(&words(&tape), "may I run? … go ahead … vote for me … my vote");
+    assert_eq!(diagram!(tape, SpaceTime, 0).bands[0].label, "off");
 }
 
 /// Entries as `key=value`, with those that are replaced in brackets.
@@ -213,6 +235,20 @@ fn the_vectors_of_siblings_are_concurrent_until_they_are_merged() {
 }
 
 #[test]
+fn a_copy_that_has_pruned_a_counter_has_seen_as_much_as_its_writer() {
+    let mut tape = step("threshold", 1);
+    tape.finish();
+    let rows = diagram!(tape, Versions, 0).rows;
+
+    let (phone, copies) = rows.split_last().unwrap();
+    assert!(!phone.pruned.contains(&true), "{phone:?}");
+    for copy in copies {
+        assert_eq!(copy.counters, phone.counters);
+        assert_eq!(copy.pruned.iter().filter(|is_pruned| **is_pruned).count(), 1, "{copy:?}");
+    }
+}
+
+#[test]
 fn a_further_actor_of_a_running_server_is_not_called_old() {
     let mut tape = one_key(3);
     // While n3 is down, it cannot check the folder of the restarted n1. So n1 writes as a provisional actor.
@@ -277,6 +313,25 @@ fn the_merkle_trees_open_the_way_to_the_one_key_that_differs() {
     assert!(contest.vectors[0][0] > contest.vectors[1][0], "n1 has seen a later write than n2");
     tape.finish();
     assert_eq!(diagram!(tape, Merkle, 0).levels[0].count, (8, 0));
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_merkle_trees_are_those_of_a_server_that_was_wiped() {
+    for wiped in [0, 3, 8] {
+        let mut tape = one_key(9);
+        let compared = |tape: &Tape| {
+            let trees = diagram!(tape, Merkle, 0);
+            assert!(trees.nodes.0 == wiped || trees.nodes.1 == wiped, "{:?}", trees.nodes);
+            trees.levels[0].count.1
+        };
+
+        tape.give(&format!("load any 100; wipe n{}", wiped + 1), 300);
+        assert!(compared(&tape) > 0, "its disk is empty");
+
+        tape.give(&format!("restart n{}", wiped + 1), 300);
+        compared(&tape);
+    }
 }
 
 #[test]
@@ -353,6 +408,6 @@ fn more_partitions_even_the_load_and_let_all_servers_give_to_a_new_one() {
     assert!(2 * spread(&tape) < with_few, "{} against {with_few}", spread(&tape));
 }
 
-fn focus(view: View, node: u16) -> Focus {
+pub(crate) fn focus(view: View, node: u16) -> Focus {
     Focus { view, node, peer: None, partition: None, bucket: None }
 }

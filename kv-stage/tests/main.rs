@@ -3,10 +3,12 @@
 //! The tests are one program, so that they are linked once and run side by side.
 
 mod calls;
+mod cards;
 mod challenges;
 mod commands;
 mod demos;
 mod diagrams;
+mod experiments;
 mod faults;
 mod inspector;
 mod keyspaces;

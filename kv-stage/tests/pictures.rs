@@ -181,3 +181,19 @@ fn buyers_of_one_ticket_save_their_names() {
         .collect();
     assert_eq!(saved_values, [["Ann"], ["Bob"]]);
 }
+
+#[test]
+fn each_stand_in_of_a_sloppy_quorum_shows_its_hint() {
+    let servers = step("sloppy", 1).finish().picture.servers;
+    let stand_ins: Vec<_> = servers.iter().filter(|server| !server.owns).collect();
+
+    assert_eq!(stand_ins.len(), 2);
+    assert!(stand_ins.iter().all(|server| server.note == "hint for the owners"), "{stand_ins:?}");
+}
+
+#[test]
+fn the_figure_of_a_missing_sync_explains_the_value_that_it_ends_with() {
+    let scene = Tape::new(&script("lessons/figures", "unsynced"), 0).unwrap().finish();
+    assert_eq!(scene.picture.servers[1].chips[0].text, "eggs");
+    assert_has(&scene.text.explanation[0], "It has eggs again");
+}

@@ -10,7 +10,7 @@ use kv_stage::{Tape, lesson};
 use crate::commands::typed;
 use crate::{Reader, assert_has, one_key, pick, said, script, tab, test_or_soak};
 
-const TABS: [Keyspace; 3] = [Keyspace::Eventual, Keyspace::Causal, Keyspace::Strong];
+pub(crate) const TABS: [Keyspace; 3] = [Keyspace::Eventual, Keyspace::Causal, Keyspace::Strong];
 
 /// Gives commands, separated by semicolons, and returns the samples of the next seconds.
 fn samples_after(tape: &mut Tape, commands: &str, seconds: u64) -> Vec<Sample> {
@@ -23,11 +23,11 @@ fn sum(samples: &[Sample], field: fn(&Sample) -> u64) -> u64 {
     samples.iter().map(field).sum()
 }
 
-fn stats(scene: &Scene) -> Vec<Stats> {
+pub(crate) fn stats(scene: &Scene) -> Vec<Stats> {
     scene.picture.servers.iter().map(|server| server.stats.clone().unwrap()).collect()
 }
 
-fn effect(tape: &Tape, title: &str) -> String {
+pub(crate) fn effect(tape: &Tape, title: &str) -> String {
     tape.overview().cards.into_iter().find(|card| card.title == title).unwrap().effect.text
 }
 
@@ -265,82 +265,6 @@ fn after_any_acts_the_servers_show_what_their_stores_hold() {
     }
 }
 
-/// A move of a slider, and the number on the screen that must grow or shrink by more than chance would explain.
-struct Move {
-    slider: &'static str,
-    value: u64,
-    /// Whether the fault that its card offers is needed.
-    needs_fault: bool,
-    number: fn(&mut Tape) -> u64,
-}
-
-const fn moving(slider: &'static str, value: u64, number: fn(&mut Tape) -> u64) -> Move {
-    Move { slider, value, needs_fault: false, number }
-}
-
-const fn after_fault(slider: &'static str, value: u64, number: fn(&mut Tape) -> u64) -> Move {
-    Move { slider, value, needs_fault: true, number }
-}
-
-/// A number in the line of a card, counted from 0.
-fn on_card(tape: &Tape, title: &str, position: usize) -> u64 {
-    let line = effect(tape, title);
-    let mut numbers = line.split([' ', ',']).filter_map(|word| word.parse::<f64>().ok());
-    numbers.nth(position).map_or(0, |number| (10.0 * number) as u64)
-}
-
-const MOVES: [Move; 17] = [
-    moving("replicas", 2, |tape| stats(&tape.look()).iter().map(|server| server.keys).sum()),
-    moving("write_quorum", 1, |tape| tape.overview().recent.write_ms),
-    moving("read_quorum", 1, |tape| on_card(tape, "Quorum", 0)),
-    moving("gossip_interval_ms", 200, |tape| on_card(tape, "Gossip", 0)),
-    after_fault("gossip_allowed_ms", 1_000, |tape| on_card(tape, "Gossip", 0)),
-    moving("anti_entropy_interval_ms", 2_000, |tape| on_card(tape, "Anti-entropy", 1)),
-    after_fault("merkle_buckets", 1, |tape| on_card(tape, "Anti-entropy", 2)),
-    after_fault("clock_threshold", 5, |tape| on_card(tape, "Vector clocks", 0)),
-    moving("shards", 3, |tape| on_card(tape, "Shards", 0)),
-    moving("causal_second_disk", 0, |tape| tape.overview().recent.write_ms),
-    moving("reordering", 60, |tape| sum(&tape.overview().samples, |sample| sample.held)),
-    after_fault("election_timeout_ms", 5_000, |tape| on_card(tape, "Elections", 0)),
-    moving("raft_heartbeat_ms", 20, |tape| on_card(tape, "Heartbeats", 0)),
-    after_fault("pre_vote", 0, |tape| tape.overview().recent.term),
-    moving("latency", 200, |tape| tape.overview().recent.p99_ms),
-    moving("loss", 10, |tape| on_card(tape, "Network", 1)),
-    moving("requests", 100, |tape| on_card(tape, "Load", 0)),
-];
-
-#[test]
-#[ignore = "slow"]
-fn every_slider_in_view_changes_a_number_within_fifteen_seconds() {
-    let mut failures = Vec::new();
-    for keyspace in TABS {
-        for card in tab(keyspace, 1).overview().cards {
-            for slider in &card.sliders {
-                let planned = MOVES.iter().find(|planned| planned.slider == *slider).expect(slider);
-                let measure = |is_moved: bool| {
-                    let mut tape = tab(keyspace, 1);
-                    if is_moved {
-                        tape.act(&format!("slide {slider} {}", planned.value)).unwrap();
-                    }
-                    tape.wait(500);
-                    if planned.needs_fault {
-                        tape.act(&card.offer.as_ref().expect(slider).command).unwrap();
-                    }
-                    tape.wait(if *slider == "gossip_allowed_ms" { 8_000 } else { 14_500 });
-                    (planned.number)(&mut tape)
-                };
-
-                let [usual, moved] = [false, true].map(measure);
-                println!("{keyspace:?} {slider}: {usual} -> {moved}");
-                if 7 * usual.abs_diff(moved) <= usual.max(moved) {
-                    failures.push(format!("{keyspace:?}: {slider} turns {usual} into {moved}"));
-                }
-            }
-        }
-    }
-    assert!(failures.is_empty(), "{failures:#?}");
-}
-
 #[test]
 #[ignore = "slow"]
 fn every_fault_and_its_offer_leave_the_tab_as_it_is() {
@@ -514,4 +438,39 @@ fn the_clients_reach_the_highest_load() {
         let recent = tape.overview().recent;
         assert!(1_000 * recent.answered / recent.span_ms > 180, "{keyspace:?}: {recent:?}");
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_server_that_joins_the_causal_shards_is_said_to_be_in_none_until_they_change() {
+    let mut tape = tab(Keyspace::Causal, 1);
+    let scene = tape.give("add", 8_000);
+    assert_has(
+        &said(&scene),
+        "n7 is in no shard, and will get keys only when the shard count changes.",
+    );
+    assert_eq!(scene.picture.servers[6].note, "in no shard");
+
+    let scene = tape.give("slide shards 3", 6_000);
+    assert!(stats(&scene)[6].keys > 0 && scene.picture.servers[6].note != "in no shard");
+}
+
+#[test]
+#[ignore = "slow"]
+fn what_a_crashed_leader_had_committed_is_not_called_proposed() {
+    let mut tape = tab(Keyspace::Strong, 0x2a);
+    let leader = tape.look().picture.servers.iter().position(|server| server.leads).unwrap();
+    let values = |scene: Scene| {
+        let server = &scene.picture.servers[leader];
+        let chips: Vec<String> = server.chips.iter().map(|chip| chip.text.clone()).collect();
+        (chips, server.proposed.clone())
+    };
+
+    tape.give("slide requests 0", 1_000);
+    let hot_value = values(tape.give("show strong k1", 0));
+    tape.give("kv put tea black", 1_000);
+
+    let crashed = tape.give("experiment crash_leader; show strong tea", 0);
+    assert_eq!(values(crashed), (vec!["black".into()], Vec::new()));
+    assert_eq!(values(tape.give("show strong k1", 0)), hot_value);
 }

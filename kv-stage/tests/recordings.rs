@@ -1,13 +1,14 @@
 //! A recording shows the same frames again: after going back, on another branch, and to somebody else.
 
+use kv_core::model::Keyspace;
 use kv_core::model::time::Micros;
 use kv_core::primitives::rng::Rng;
-use kv_sim::{Action, SimConfig, World, nemesis};
+use kv_sim::{Action, SimConfig, World, nemesis, share_link};
 use kv_stage::lesson::draft;
 use kv_stage::scene::{Phase, Scene};
 use kv_stage::{Input, Recording, SavedTape, Tape};
 
-use crate::{Reader, assert_has, one_key, said, step, test_or_soak};
+use crate::{Reader, assert_has, one_key, said, step, tab, test_or_soak};
 
 const STALE_READ: &str =
     "slide read_quorum 1; slide write_quorum 1; partition n1; phone: save eggs; laptop: look";
@@ -161,12 +162,28 @@ fn a_lesson_made_of_a_run_repeats_it_exactly_and_follows_its_keys() {
         world.act(Action::parse(&world, command).unwrap()).unwrap();
     }
     world.run_until(world.now() + Micros(500_000), u64::MAX);
-    let text = draft(&world.run()).unwrap();
+    let text = draft(&world.run());
     assert_eq!(text.lines().filter(|line| line.starts_with("show")).count(), 3);
     for world in [world, nemesis::run(1, 20).unwrap(), nemesis::run(2, 20).unwrap()] {
-        let mut tape = Tape::new(&draft(&world.run()).unwrap(), 0).unwrap();
+        let mut tape = Tape::new(&draft(&world.run()), 0).unwrap();
         tape.finish();
         assert_eq!(tape.world().hash(), world.hash());
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_page_repeats_the_run_in_its_own_link_for_kv_replay() {
+    let typed = "kv put tea black --context me; kv get tea; kv scan k10; kv backup monday; load n1 2 bytes=500";
+    for keyspace in [Keyspace::Eventual, Keyspace::Causal, Keyspace::Strong] {
+        let mut sender = tab(keyspace, 1);
+        sender.give(typed, 400);
+        let link = share_link::share(&sender.world().run()).unwrap();
+
+        let script = draft(&share_link::decode(&link).unwrap().run);
+        let mut recipient = Tape::new(&script, 0).unwrap();
+        assert_eq!(recipient.finish().hash, sender.look().hash, "{keyspace:?}");
+        assert_eq!(recipient.overview().key, "tea", "{keyspace:?}");
     }
 }
 
@@ -176,7 +193,8 @@ fn hostile_commands_are_refused_or_harmless() {
     let list = |text: &'static str| text.split(',').collect::<Vec<_>>();
     let words = list(
         "power,toggle,slide,load,fault,provoke,inject,repair,dismiss,reshard,show,twin,compare,view,reread,\
-         phone:,until,add,set all,clients,begin,hurry until,name,check",
+         phone:,until,add,set all,clients,begin,hurry until,name,check,temporarily pause,temporarily partition,\
+         temporarily cut,temporarily slide,undo,inherit,replace_disk,wipe,encoded",
     );
     let arguments = list(
         "n1,n2,n0,n9,n65536,0,3,99999999999999999999,18446744073709551615,latency,replicas,flip,misread,\

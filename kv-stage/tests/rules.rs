@@ -79,7 +79,7 @@ fn a_rule_that_is_off_stays_off_in_a_link() {
 
     let run = tape.world().run();
     assert_eq!(World::replay(&run).unwrap().hash(), run.hash);
-    let draft = lesson::draft(&run).unwrap();
+    let draft = lesson::draft(&run);
     assert_has(&draft, "without siblings");
     assert_eq!(Tape::new(&draft, 0).unwrap().finish().hash, tape.look().hash);
 

@@ -12,7 +12,7 @@ pub(crate) fn slider(tape: &Tape, name: &str) -> Slider {
     tape.overview().sliders.into_iter().find(|slider| slider.name == name).unwrap()
 }
 
-fn value(slider: &Slider) -> u64 {
+pub(crate) fn value(slider: &Slider) -> u64 {
     slider.values[slider.position].0
 }
 

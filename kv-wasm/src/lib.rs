@@ -317,7 +317,7 @@ impl Simulation {
     ///
     /// # Errors
     ///
-    /// If one of its commands is refused.
+    /// If one of its commands is refused, or a line of the step for the command line has a mistake.
     pub fn rehearse(&mut self) -> Result<(), JsValue> {
         self.tape(|tape| tape.rehearse()).map_err(mistake)
     }
@@ -366,10 +366,10 @@ pub fn read_link(text: &str) -> Result<Ts<Origin>, JsError> {
 ///
 /// # Errors
 ///
-/// If the link cannot be read, or its run has a key or value that the page cannot show.
+/// If the link cannot be read.
 #[wasm_bindgen]
 pub fn draft_lesson(link: &str) -> Result<String, JsError> {
-    lesson::draft(&share_link::decode(link)?.run).map_err(refusal)
+    Ok(lesson::draft(&share_link::decode(link)?.run))
 }
 
 /// The script of a tab of the playground: `ring`, `causal` or `raft`. The seed is as for [`one_key_script`].

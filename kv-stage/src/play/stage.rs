@@ -15,11 +15,13 @@
 mod act;
 mod observe;
 mod store_upkeep;
+mod temporary;
 mod typed_commands;
 
 use kv_core::model::time::{Micros, Mono};
 use kv_sim::{ActionRefused, World};
 
+use self::temporary::TemporaryChanges;
 use crate::notice::Notice;
 use crate::run::automatic_reads::Reason;
 use crate::run::clients::Activity;
@@ -81,6 +83,8 @@ pub(crate) struct Stage {
     attacks: Option<AttackProgress>,
     /// The sliders that the reader has pinned to a value.
     pins: Pins,
+    /// The changes that an experiment has made, and has yet to undo.
+    temporary: TemporaryChanges,
     /// The number of the frame, and how much simulated time passes in it.
     pace: Pace,
     role: Role,
@@ -136,6 +140,7 @@ impl Stage {
             faults: Faults::default(),
             loader: Loader::default(),
             pins: Pins::default(),
+            temporary: TemporaryChanges::default(),
             pace: Pace::REAL_TIME,
             role: Role::Alone,
         })

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use kv_core::model::Keyspace;
-use kv_core::model::id::{NodeId, PartitionId};
+use kv_core::model::id::{Incarnation, NodeId, PartitionId};
 use kv_core::model::request::Request;
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::Setting;
@@ -44,6 +44,8 @@ pub(crate) struct Cluster {
     /// The nodes that have left the cluster. `World::is_removed` is not enough: it knows only the removals that were
     /// confirmed to the simulated operator, and a slow removal may finish without a confirmation.
     pub(super) departed: BTreeSet<u16>,
+    /// The data folders that each node has lost or left behind, oldest first. Version vectors still name them.
+    pub(super) former_disks: BTreeMap<u16, Vec<Incarnation>>,
 }
 
 impl Cluster {
@@ -63,6 +65,7 @@ impl Cluster {
             objects: Objects::default(),
             last_layout: None,
             departed: BTreeSet::new(),
+            former_disks: BTreeMap::new(),
         })
     }
 
@@ -74,6 +77,24 @@ impl Cluster {
         }
         if let Action::Wipe { node } = action {
             self.departed.remove(node);
+        }
+        if let Action::Wipe { node } | Action::Remove { node, .. } = *action {
+            self.note_former_disk(node);
+        }
+    }
+
+    fn note_former_disk(&mut self, node: u16) {
+        // The action has not been checked yet, so there may be no such node.
+        if !self.nodes().contains(&node) {
+            return;
+        }
+        let id = self.world.node_id(node);
+        let Some(member) = self.layout().and_then(|layout| layout.members.get(&id)) else { return };
+
+        let incarnation = member.incarnation;
+        let disks = self.former_disks.entry(node).or_default();
+        if !disks.contains(&incarnation) {
+            disks.push(incarnation);
         }
     }
 

@@ -95,11 +95,12 @@ impl Commits {
     }
 }
 
-/// The values for the shown keys that are in the Raft log of a running node, and that it has not applied yet.
-pub(crate) fn proposed(cluster: &Cluster, node: u16) -> Vec<String> {
+/// The values for the shown keys that are in the Raft log of a running node, after the entry with this index.
+pub(super) fn values_after(cluster: &Cluster, node: u16, index: Index) -> Vec<String> {
     let Some(group) = cluster.replica(node) else { return Vec::new() };
-    let unapplied = group.log().from(Index(group.applied().0 + 1));
-    unapplied
+    group
+        .log()
+        .from(Index(index.0 + 1))
         .take(COMMITS_MAX)
         .map(|entry| entry_label(entry, cluster))
         .filter(|label| label.writes_shown_key)

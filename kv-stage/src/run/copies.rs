@@ -8,8 +8,10 @@
 //! `Claim`: a statement for the page, such as "n1 leads term 3". "The shown key" is the first of the keys that are
 //! shown.
 
+pub(crate) mod vectors;
+
 use bytes::Bytes;
-use kv_core::model::id::{GroupId, NodeId};
+use kv_core::model::id::{GroupId, NodeId, Revision};
 use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
@@ -34,14 +36,19 @@ impl Cluster {
     /// Like `shown_values`, but if several keys are shown, each value names its key, or the values would look like
     /// siblings.
     pub(crate) fn labelled_values(&self, node: u16) -> Vec<Word> {
-        if self.setup.keys.len() < 2 {
-            return self.shown_values(node);
+        self.labelled(|key| self.values_of_key(node, key))
+    }
+
+    /// Like `labelled_values`, for values that come from `values_of`, and not from a running node.
+    pub(super) fn labelled(&self, values_of: impl Fn(&[u8]) -> Vec<Word>) -> Vec<Word> {
+        if let [key] = self.setup.keys.as_slice() {
+            return values_of(key.as_bytes());
         }
 
         let mut words = Vec::new();
         for key in &self.setup.keys {
             let label = text(key.as_bytes());
-            for word in self.values_of_key(node, key.as_bytes()) {
+            for word in values_of(key.as_bytes()) {
                 words.push(Word { text: format!("{label}: {}", word.text), tone: word.tone });
             }
         }
@@ -83,7 +90,10 @@ impl Cluster {
                 None => Vec::new(),
             },
             Keyspace::Causal => Vec::from_iter(self.causal_word(node, key)),
-            Keyspace::Strong => Vec::from_iter(self.strong_word(node, key)),
+            Keyspace::Strong => match self.world.strong_value(node, key) {
+                Some((revision, value)) => vec![self.strong_word(key, revision, &value)],
+                None => Vec::new(),
+            },
         }
     }
 
@@ -102,9 +112,7 @@ impl Cluster {
         Some(value_word(value, is_old))
     }
 
-    fn strong_word(&self, node: u16, key: &[u8]) -> Option<Word> {
-        let (own_revision, own_value) = self.world.strong_value(node, key)?;
-
+    pub(super) fn strong_word(&self, key: &[u8], own_revision: Revision, own_value: &[u8]) -> Word {
         let on_nodes = self.nodes().filter_map(|other| self.world.strong_value(other, key));
         let told_to_clients = self.operations_on(key).filter_map(|record| match record.outcome {
             Some((_, Ok(Reply::Strong(StrongReply::Written { revision, .. })))) => {
@@ -118,7 +126,7 @@ impl Cluster {
         // If the latest write has stored the same value again, this copy looks up to date, and so is not marked.
         let is_old =
             latest.is_some_and(|(revision, value)| revision > own_revision && value != own_value);
-        Some(value_word(&own_value, is_old))
+        value_word(own_value, is_old)
     }
 
     /// The values in a copy of an eventual key, in alphabetical order.
@@ -193,6 +201,21 @@ impl Cluster {
             return self.nodes().collect();
         }
         self.indices(&ids)
+    }
+
+    /// Whether `causal` is shown, and no shard has this node. A member that joins after the shards were chosen is in none.
+    pub(crate) fn is_outside_shards(&self, id: NodeId) -> bool {
+        let Some(layout) = self.layout() else { return false };
+        self.setup.keyspace == Keyspace::Causal
+            && layout.causal.chosen
+            && !layout.causal.shards.iter().any(|shard| shard.contains(&id))
+    }
+
+    pub(crate) fn members_without_shard(&self) -> Vec<u16> {
+        let Some(layout) = self.layout() else { return Vec::new() };
+        let outside: Vec<NodeId> =
+            layout.staying().filter(|id| self.is_outside_shards(*id)).collect();
+        self.indices(&outside)
     }
 
     // The Raft group of a strong key.

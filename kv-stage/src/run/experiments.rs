@@ -2,7 +2,8 @@
 //!
 //! Many settings make no visible difference in a healthy cluster. So a group of sliders may offer an *experiment* that
 //! makes them matter. An experiment chooses its victims when it starts, and expands into commands of the script
-//! language, such as `pause n3`, `run 4s` and `resume n3`.
+//! language, such as `temporarily pause n3`, `run 4s` and `undo`. The reader may act in the meantime, and `undo` leaves
+//! those acts in force.
 
 use kv_core::model::settings::Setting;
 use kv_sim::ActionRefused;
@@ -75,36 +76,27 @@ impl Experiment {
                 };
                 vec![format!("crash {}", name(leader))]
             }
-            (Self::Freeze, [.., node]) => {
-                vec![format!("pause {node}"), "run 4s".into(), format!("resume {node}")]
-            }
+            (Self::Freeze, [.., node]) => for_seconds(4, &format!("pause {node}")),
             // This shows anti-entropy at work. Hints would repair the copies first, so they are switched off.
             (Self::LoseWrites, [_, .., node]) => {
-                let fault = vec![format!("partition {node}"), "run 3s".into(), "heal".into()];
+                let fault = for_seconds(3, &format!("partition {node}"));
                 let off = 0;
-                with_setting(cluster, Setting::HintedHandoff, off, fault)
+                with_setting(Setting::HintedHandoff, off, fault)
             }
             // A wiped node writes under a new name, which adds a counter to version vectors. A counter can be pruned
             // only after anti-entropy has shown that all owners have its writes, so anti-entropy runs more often here.
             (Self::ReplaceDisks, [_, _, ..]) => {
                 let mut fault = Vec::new();
                 for node in victims.iter().take(REPLACED_DISKS_MAX) {
-                    fault.push(format!("wipe {node}"));
-                    fault.push(format!("restart {node}"));
+                    fault.push(format!("replace_disk {node}"));
                     fault.push("run 4s".into());
                 }
                 fault.push("run 4s".into());
                 let interval_ms = 200;
-                with_setting(cluster, Setting::AntiEntropyIntervalMs, interval_ms, fault)
+                with_setting(Setting::AntiEntropyIntervalMs, interval_ms, fault)
             }
-            (Self::CutReplica, [one, .., other]) => {
-                // `toggle` cuts the cable between the two nodes, and the second `toggle` reconnects it.
-                let toggle = format!("toggle {one} {other}");
-                vec![toggle.clone(), "run 5s".into(), toggle]
-            }
-            (Self::CutFollower, [.., node]) => {
-                vec![format!("partition {node}"), "run 5s".into(), "heal".into()]
-            }
+            (Self::CutReplica, [one, .., other]) => for_seconds(5, &format!("cut {one} {other}")),
+            (Self::CutFollower, [.., node]) => for_seconds(5, &format!("partition {node}")),
             _ => return refuse("too few servers are running for that; start one, or add one"),
         })
     }
@@ -139,22 +131,15 @@ impl Experiment {
     }
 }
 
-/// Wraps commands in a change of a setting, which is undone after them.
-fn with_setting(
-    cluster: &Cluster,
-    setting: Setting,
-    value: u64,
-    commands: Vec<String>,
-) -> Vec<String> {
-    let name = setting.spec().name;
-    let running = cluster.awake().find_map(|node| cluster.world.node(node));
-    let before = match running {
-        Some(node) => node.settings().get(setting),
-        None => setting.spec().default,
-    };
+/// Causes a fault, and ends it after some seconds.
+fn for_seconds(seconds: u32, fault: &str) -> Vec<String> {
+    vec![format!("temporarily {fault}"), format!("run {seconds}s"), "undo".into()]
+}
 
+/// Wraps commands in a change of a setting, which is undone after them.
+fn with_setting(setting: Setting, value: u64, commands: Vec<String>) -> Vec<String> {
+    let name = setting.spec().name;
     // The change must be on the disks before the fault begins.
-    let change = vec![format!("slide {name} {value}"), "run 200ms".into()];
-    let undo = vec![format!("slide {name} {before}")];
-    [change, commands, undo].concat()
+    let change = vec![format!("temporarily slide {name} {value}"), "run 200ms".into()];
+    [change, commands, vec!["undo".into()]].concat()
 }

@@ -62,8 +62,6 @@ pub(crate) struct Summary {
     /// The age of the oldest write that an owner lacks.
     pub(crate) lag: Micros,
     pub(crate) keys_with_siblings: u64,
-    /// The most counters in any version vector.
-    pub(crate) longest_vector: u64,
 }
 
 /// What is known about the copies of a key.
@@ -82,8 +80,6 @@ struct Entry {
     stored_on: Vec<u16>,
     /// The number of values of an eventual key, in the copy that was read last.
     siblings: u64,
-    /// The number of counters in the version vector of that copy.
-    vector_length: u64,
 }
 
 /// An owner that is not known to have the latest write of a key.
@@ -156,7 +152,6 @@ impl Inventory {
             if entry.siblings > 1 {
                 summary.keys_with_siblings += 1;
             }
-            summary.longest_vector = summary.longest_vector.max(entry.vector_length);
 
             let oldest_missing = entry.missing_writes.iter().map(|missing| missing.since).min();
             if let Some(since) = oldest_missing {
@@ -280,7 +275,6 @@ impl Entry {
             missing_writes: Vec::new(),
             stored_on: Vec::new(),
             siblings: 0,
-            vector_length: 0,
         }
     }
 
@@ -372,13 +366,12 @@ impl Entry {
         }
     }
 
-    /// Returns whether the copy has a value. For an eventual key, also updates `siblings` and `vector_length`.
+    /// Returns whether the copy has a value. For an eventual key, also updates `siblings`.
     fn read_copy(&mut self, world: &World, node: u16, key: &[u8]) -> bool {
         match self.latest.operation.keyspace() {
             Keyspace::Eventual => {
                 let Some(object) = world.object(node, key) else { return false };
                 self.siblings = object.live().count() as u64;
-                self.vector_length = object.clock().entries().count() as u64;
                 object.is_live()
             }
             Keyspace::Causal => world.causal_value(node, key).is_some(),

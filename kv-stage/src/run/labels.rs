@@ -231,24 +231,18 @@ impl Labeller<'_> {
             return Some(word);
         }
 
-        let caption = match &message.body {
+        match &message.body {
             RaftBody::Append { entries, .. } => {
                 let shows_all = self.cluster.has(Extra::Entries) && is_visible();
-                return self.append_word(entries, shows_all);
+                self.append_word(entries, shows_all)
             }
             RaftBody::AppendReply(Appended::UpTo(index)) if is_shown_group() => {
                 // An entry was noted as a request, with its index in place of a correlation id.
                 self.take_request(index.0)?;
-                return Some(Tone::Plain.word("ok"));
+                Some(Tone::Plain.word("ok"))
             }
-            RaftBody::PreVote { .. } => "may I run?",
-            RaftBody::PreVoteReply { granted: true } => "go ahead",
-            RaftBody::Vote { .. } => VOTE_REQUEST,
-            RaftBody::VoteReply { granted: true } => "my vote",
-            RaftBody::PreVoteReply { .. } | RaftBody::VoteReply { .. } => VOTE_REFUSAL,
-            _ => return None,
-        };
-        if is_visible() { Some(Tone::Plain.word(caption)) } else { None }
+            other => election_word(other).filter(|_| is_visible()),
+        }
     }
 
     /// The word for new entries of a Raft log. With `shows_all`, no-ops and changes of the members are named too.
@@ -397,6 +391,19 @@ impl Labeller<'_> {
         let index = self.requests.iter().position(is_answered)?;
         Some(self.requests.remove(index).key)
     }
+}
+
+/// The word for a message of an election; `None` for any other message of Raft.
+pub(super) fn election_word(body: &RaftBody) -> Option<Word> {
+    let caption = match body {
+        RaftBody::PreVote { .. } => "may I run?",
+        RaftBody::PreVoteReply { granted: true } => "go ahead",
+        RaftBody::Vote { .. } => VOTE_REQUEST,
+        RaftBody::VoteReply { granted: true } => "my vote",
+        RaftBody::PreVoteReply { .. } | RaftBody::VoteReply { .. } => VOTE_REFUSAL,
+        _ => return None,
+    };
+    Some(Tone::Plain.word(caption))
 }
 
 /// The word for the answer to a forwarded request. The answer does not say whether that request was a read, so it is

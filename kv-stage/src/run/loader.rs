@@ -1,10 +1,14 @@
-//! Makes the requests for two commands of the web page's scripts. `load` fills simulated nodes with keys (`item0`,
-//! `item1`, and so on), for example so that they write tables to disk. `reread` reads these keys back.
+//! Makes the requests for three commands of the web page's scripts. `load` fills simulated nodes with keys (`item0`,
+//! `item1`, and so on), for example so that they write tables to disk. `reread` reads these keys back. `inherit`
+//! gives version vectors the past of an older cluster.
 
 use kv_core::model::Keyspace;
-use kv_sim::{Action, ClientOperation, World};
+use kv_core::model::time::Stamp;
+use kv_core::model::version::{Clock, Context, Dot};
+use kv_sim::{Action, Choices, ClientOperation, World};
 
 use super::cluster::Cluster;
+use super::copies::vectors::inherited_actor;
 
 /// The most keys that `reread` reads.
 const READS_MAX: usize = 300;
@@ -58,6 +62,25 @@ impl Loader {
         let value = format!("v0.{number}");
         let operation = ClientOperation::put(cluster.setup.keyspace, key.into(), value.into());
         Some(Action::Client { client: None, node, operation })
+    }
+
+    /// For `inherit`: a delete by a client that has seen a write of each of these many servers, which are all gone.
+    /// `None` unless an owner is awake.
+    ///
+    /// This leaves what the replacement of real servers would, in a fraction of the time. To remove the tombstone, the
+    /// owners add its writes to their clock of the partition. Later vectors there begin with those pairs, and may be
+    /// pruned at once.
+    pub(crate) fn delete_with_past(cluster: &Cluster, key: &[u8], servers: u8) -> Option<Action> {
+        let node = cluster.owners_of(key).into_iter().find(|owner| cluster.is_awake(*owner))?;
+
+        let mut past = Clock::default();
+        for number in 1..=servers {
+            past.advance(Dot { actor: inherited_actor(number), counter: 1 }, Stamp(number.into()));
+        }
+
+        let choices = Choices { quorum: None, context: Some(Context::of(key, past).to_text()) };
+        let operation = ClientOperation::delete(Keyspace::Eventual, key.to_vec().into());
+        Some(Action::ClientWith { client: None, node, operation, choices })
     }
 
     /// Reads of the latest loaded keys that a node owns in `eventual`. Empty if the node is not running.

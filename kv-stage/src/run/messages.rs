@@ -2,15 +2,18 @@
 //! them.
 //!
 //! [`Messages::observe`] sees each message once, after it was sent, and counts it. A message that concerns a key on the
-//! page gets a *word*, a coloured text such as "save eggs", and is followed until it arrives. Three helpers do the
+//! page gets a *word*, a coloured text such as "save eggs", and is followed until it arrives. Four helpers do the
 //! rest:
 //!
 //! - [`FirstReads`] follows the read with which an eventual write begins.
 //! - [`Flow`] draws a sample of the other messages as dots, if the page shows the *whole* cluster and not just a few
 //!   keys.
+//! - [`RaftTraffic`] keeps the latest entries and votes of a whole cluster, for the space-time diagram.
 //! - [`Gate`] stops messages halfway, so that in a challenge the reader can deliver or drop them.
 //!
 //! The counts and the past messages cover one *step* of a lesson.
+
+mod raft_traffic;
 
 use kv_core::model::Keyspace;
 use kv_core::model::message::Message;
@@ -19,6 +22,7 @@ use kv_core::model::message::eventual::anti_entropy::AntiEntropy;
 use kv_core::model::time::{Micros, Mono};
 use kv_sim::{ActionRefused, InFlight, World};
 
+use self::raft_traffic::RaftTraffic;
 use super::cluster::{Cluster, SMALL_CLUSTER_MAX};
 use super::first_reads::FirstReads;
 use super::flow::Flow;
@@ -45,6 +49,7 @@ pub(crate) struct Messages {
     pub(crate) first_reads: FirstReads,
     /// The traffic of the whole cluster, of which a sample is drawn as dots without words.
     pub(crate) flow: Flow,
+    pub(crate) raft_traffic: RaftTraffic,
     /// The requests with a word, by which their answers are recognized.
     requests: Vec<ShownRequest>,
     counts: Counts,
@@ -132,6 +137,7 @@ impl Messages {
         let world = &cluster.world;
         self.move_ended_to_past(world);
         self.first_reads.refresh(world);
+        self.raft_traffic.refresh(world);
         // If more messages are drawn after the loop than now, a new one is among them.
         let drawn_before = self.drawn_at(world.now()).count();
 
@@ -153,6 +159,9 @@ impl Messages {
                 // A message with a word is already drawn, and must not appear a second time as a dot.
                 let may_become_dot = word.is_none();
                 self.flow.observe(world, cluster.setup.keyspace, info, message, may_become_dot);
+                if may_become_dot {
+                    self.raft_traffic.observe(cluster, info, message);
+                }
             }
             if let Some(word) = word {
                 self.under_way.push(ShownMessage { info: info.clone(), word });

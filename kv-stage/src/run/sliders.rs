@@ -212,7 +212,7 @@ impl Sliders<'_> {
         0
     }
 
-    fn setting_value(&self, setting: Setting) -> u64 {
+    pub(crate) fn setting_value(&self, setting: Setting) -> u64 {
         match self.members.latest_settings(self.cluster) {
             Some(settings) => settings.get(setting),
             None => setting.spec().default,

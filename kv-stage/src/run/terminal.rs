@@ -494,6 +494,14 @@ impl Terminal {
     }
 }
 
+/// Checks the words after `kv` without running them. They pass if they are a command in at least one keyspace.
+pub(crate) fn check_spelling(line: &str) -> Result<(), ActionRefused> {
+    let Err(mistake) = parse(line, Keyspace::Eventual) else { return Ok(()) };
+
+    // `causal` has no option that `eventual` lacks.
+    if parse(line, Keyspace::Strong).is_ok() { Ok(()) } else { refuse(mistake) }
+}
+
 fn find_operation(world: &World, number: u64) -> Option<&OperationRecord> {
     // The world forgets old operations, so the first one that it finds may be a later one.
     let record = world.operations_since(number).next()?;

@@ -66,6 +66,10 @@ pub(crate) enum Command<'a> {
     TimeOut(u16),
     /// Moves a slider, unless the reader has pinned it to a value.
     Slide(&'static SliderDefinition, u64),
+    /// Makes a change that lasts until [`Self::Undo`].
+    Temporarily(Temporary),
+    /// Ends the latest temporary change, as far as nobody else has changed the same things since.
+    Undo,
     /// Changes settings, given as names and values, on all nodes.
     SetAll(Vec<(&'a str, &'a str)>),
     /// Writes `keys` new keys with values of `bytes` bytes. If there is an `owner`, all keys belong to that node.
@@ -76,6 +80,8 @@ pub(crate) enum Command<'a> {
     },
     /// Writes each key of the generated background traffic once.
     LoadAll,
+    /// Gives the version vectors in the partition of each shown key the counters of this many former servers.
+    Inherit(u8),
     /// Sends one batch of `eventual` to a node. It has a value for each key that is shown.
     Batch(u16, Vec<String>),
     /// The words after `kv`, for the command line.
@@ -108,6 +114,37 @@ pub(crate) enum Command<'a> {
     /// An action of the simulator that names a message by its number. Unlike an `Action`, it is not passed on to the
     /// twin, where that number belongs to another message.
     OnMessage(&'a str),
+}
+
+/// A change that the command `temporarily` can make.
+#[derive(Clone, Copy)]
+pub(crate) enum Temporary {
+    /// Moves the slider of a setting.
+    Slide(&'static SliderDefinition, u64),
+    /// Freezes a node.
+    Pause(u16),
+    /// Cuts all cables of a node.
+    CutOff(u16),
+    /// Cuts the cable between two nodes, in both directions.
+    CutCable(u16, u16),
+}
+
+impl Temporary {
+    fn parse(arguments: &[&str]) -> Result<Self, ActionRefused> {
+        Ok(match arguments {
+            ["slide", slider, value] => {
+                Self::Slide(SliderDefinition::named(slider)?, number(value)?)
+            }
+            ["pause", node] => Self::Pause(node_of(node)?),
+            ["partition", node] => Self::CutOff(node_of(node)?),
+            ["cut", one, other] => Self::CutCable(node_of(one)?, node_of(other)?),
+            _ => {
+                return refuse(
+                    "`temporarily` takes slide, pause, partition or cut, as in `temporarily pause n2`",
+                );
+            }
+        })
+    }
 }
 
 impl<'a> Command<'a> {
@@ -147,6 +184,9 @@ impl<'a> Command<'a> {
             ("slide", [slider, value]) => {
                 Self::Slide(SliderDefinition::named(slider)?, number(value)?)
             }
+            ("temporarily", change) => Self::Temporarily(Temporary::parse(change)?),
+            ("undo", []) => Self::Undo,
+            ("inherit", [servers]) => Self::Inherit(number(servers)?),
             ("set", ["all", ..]) => Self::SetAll(pairs(after_first_word(rest))?),
             ("kv", _) => Self::Typed(rest),
             ("call", _) => Self::Call(Box::new(ApplicationCall::parse(rest)?)),

@@ -43,6 +43,8 @@ pub(crate) enum Instruction<'a> {
     Provoke(u16, &'static Fault),
     /// Causes the faults that a button of the playground offers, as in `experiment crash_leader`.
     Experiment(Experiment),
+    /// Starts a node again with an empty disk. It must be awake, so that this never ends a crash or a freeze.
+    ReplaceDisk(u16),
     /// A command that the stage carries out at once.
     Stage(Command<'a>),
 }
@@ -75,6 +77,7 @@ impl<'a> Instruction<'a> {
             },
             ("provoke", [node, fault]) => Self::Provoke(node_of(node)?, Fault::named(fault)?),
             ("experiment", [name]) => Self::Experiment(Experiment::named(name)?),
+            ("replace_disk", [node]) => Self::ReplaceDisk(node_of(node)?),
             _ => Self::Stage(Command::parse(line)?),
         })
     }

@@ -25,7 +25,7 @@ use kv_sim::action::command::number;
 use kv_sim::config::refuse;
 
 pub use self::draft::draft;
-pub(crate) use self::recorded::{Recorded, cue_line};
+pub(crate) use self::recorded::{Recorded, caption_lines, cue_line};
 use super::variable::Variables;
 use crate::scene::References;
 use crate::words::first_word;
@@ -37,6 +37,25 @@ const REFERENCE_KEYWORDS: [&str; 8] =
 /// How many copies of each key the playground keeps, if it has enough nodes.
 const USUAL_REPLICAS: u16 = 3;
 const RAFT_REPLICAS: u16 = 5;
+
+/// The most nodes of a ring that begins with [`RING_PAST`]. Its wait grows with the square of their number.
+const RING_PAST_NODES_MAX: u16 = 30;
+
+/// Gives the vectors of the two hot keys the pairs of six former servers, as in a cluster that has run for years.
+///
+/// A new cluster has one pair for each owner, and the threshold cannot go that low. With nine pairs, the slider has
+/// something to prune. A threshold of ten is reached by the experiment that replaces disks, and only a vector that has
+/// reached the threshold makes its owners find out which pairs they may prune.
+const RING_PAST: &str = "slide clock_threshold 10
+temporarily slide anti_entropy_interval_ms 100
+show k1 k2
+inherit 6
+hurry until loaded
+hurry until not tombstone any
+show k2
+hurry until not tombstone any
+undo
+";
 
 /// What differs between the tabs of the playground.
 struct Tab {
@@ -87,6 +106,9 @@ pub fn playground(keyspace: Keyspace, nodes: u16, seed: u64) -> String {
         String::new()
     };
 
+    let has_past = keyspace == Keyspace::Eventual && nodes <= RING_PAST_NODES_MAX;
+    let past = if has_past { RING_PAST } else { "" };
+
     // `begin` starts the cluster, and `hurry until` skips the time until a condition holds. `load all` writes each key
     // once. `mix` and `workload` set up the steady traffic.
     format!(
@@ -95,7 +117,7 @@ begin nodes={nodes} seed={seed} partitions={partitions} latency=25ms..75ms clien
 replicas={replicas} read_quorum={quorum} write_quorum={quorum}
 memory mib={memory_mib}
 hurry until ready
-show {keyspace} tea
+{past}show {keyspace} tea
 with cluster {extras}
 view {view}
 {sharding}load all

@@ -2,15 +2,16 @@
 //!
 //! A card has the sliders of its mechanism, and an *effect*: a sentence with a current measurement, so that the reader
 //! sees what the sliders do. It may also name a diagram, and *offer* an experiment: a button that causes the fault in
-//! which the mechanism matters.
+//! which the mechanism matters. A measurement over a period says how long that is.
 
 use kv_core::model::Keyspace;
+use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 
 use crate::run::meter::RECENT_SECONDS;
 use crate::run::{Experiment, RunState};
 use crate::scene::{Card, Sample, Tone, View, Word};
-use crate::words::{count, name, span};
+use crate::words::{count, name, span, text};
 
 /// For how long a card tells of a suspicion.
 const SUSPICION_SHOWN_FOR: Micros = Micros::from_millis(12_000);
@@ -79,9 +80,20 @@ impl Card {
     }
 }
 
+/// A sentence about a period, such as "Last 5 s: 30 messages per second."
+fn during(period: &Sample, clause: &str) -> String {
+    let seconds = (period.span_ms + 500) / 1_000;
+    format!("Last {seconds} s: {clause}.")
+}
+
+/// A sentence with the rate of something, such as answers.
+fn rate_during(period: &Sample, number: u64, noun: &str) -> String {
+    during(period, &format!("{} per second", count(period.per_second(number), noun)))
+}
+
 fn latency_sentence(last_seconds: &Sample) -> String {
     if last_seconds.answered == 0 {
-        return "No request has succeeded lately.".into();
+        return during(last_seconds, "no request succeeded");
     }
 
     let time = |answers: u64, millis: u64| {
@@ -89,7 +101,7 @@ fn latency_sentence(last_seconds: &Sample) -> String {
     };
     let reads = time(last_seconds.reads, last_seconds.read_ms);
     let writes = time(last_seconds.answered - last_seconds.reads, last_seconds.write_ms);
-    format!("Reads take {reads}, writes {writes}.")
+    during(last_seconds, &format!("reads {reads}, writes {writes}"))
 }
 
 fn quorum_card(last_seconds: &Sample) -> Card {
@@ -106,16 +118,13 @@ fn quorum_card(last_seconds: &Sample) -> Card {
 
 fn stale_reads(last_seconds: &Sample) -> Word {
     let verb = if last_seconds.stale == 1 { "was" } else { "were" };
-    Tone::Old.word(format!(
-        "{} of the last {} reads {verb} stale.",
-        last_seconds.stale, last_seconds.reads
-    ))
+    let reads = count(last_seconds.reads, "read");
+    Tone::Old.word(during(last_seconds, &format!("{} of {reads} {verb} stale", last_seconds.stale)))
 }
 
 fn gossip_card(run: &RunState<'_>, last_seconds: &Sample) -> Card {
-    let messages = count(last_seconds.per_second(last_seconds.heartbeats), "message");
-    let sliders = ["gossip_interval_ms", "gossip_allowed_ms"];
-    let mut card = card("Gossip", &sliders, format!("{messages} per second."));
+    let effect = rate_during(last_seconds, last_seconds.heartbeats, "message");
+    let mut card = card("Gossip", &["gossip_interval_ms", "gossip_allowed_ms"], effect);
 
     if let Some(suspicion) = run.meter.latest_suspicion()
         && run.world.now() - suspicion.at < SUSPICION_SHOWN_FOR
@@ -134,26 +143,40 @@ fn gossip_card(run: &RunState<'_>, last_seconds: &Sample) -> Card {
 
 fn anti_entropy_card(run: &RunState<'_>) -> Card {
     let period = run.meter.last_seconds(ANTI_ENTROPY_SECONDS);
-    let seconds = period.span_ms / 1_000;
     let rounds = count(period.comparisons, "round");
     let keys = count(period.keys_compared, "key");
-    let effect = format!("In {seconds} s, {rounds} compared {keys}.");
+    let effect = during(&period, &format!("{rounds} compared {keys}"));
 
     card("Anti-entropy", &["anti_entropy_interval_ms", "merkle_buckets"], effect)
         .showing(View::Merkle)
         .offering(Experiment::LoseWrites)
 }
 
-/// Shows the most pairs of a node and a counter in any vector clock, and how many keys have concurrent values.
 fn clocks_card(run: &RunState<'_>) -> Card {
-    let copies = run.inventory.summary(run.world);
-    let pairs = count(copies.longest_vector, "pair");
-    let keys = count(copies.keys_with_siblings, "key");
-    let effect = format!("Longest: {pairs}. Siblings in {keys}.");
-
-    card("Vector clocks", &["clock_threshold"], effect)
+    card("Vector clocks", &["clock_threshold"], pruning_sentence(run))
         .showing(View::Versions)
         .offering(Experiment::ReplaceDisks)
+}
+
+/// Says what the threshold does to the longest vector of the keys that were written last.
+fn pruning_sentence(run: &RunState<'_>) -> String {
+    let Some(vector) = run.cluster.longest_recent_vector() else {
+        return "None of the latest requests has written.".into();
+    };
+    let key = text(&vector.key);
+    let kept = vector.kept();
+    let all = vector.pairs.len() as u64;
+    let threshold = run.sliders().setting_value(Setting::ClockThreshold);
+
+    if kept > threshold {
+        format!("{key} has {kept} pairs, {} yet to be pruned.", kept - threshold)
+    } else if kept < all {
+        // The owners of a vector at the threshold ask all members again and again what they hold.
+        format!("{key}: {all} → {kept} pairs. Costs extra messages.")
+    } else {
+        let keys = count(run.inventory.summary(run.world).keys_with_siblings, "key");
+        format!("{key} has {}. Siblings in {keys}.", count(kept, "pair"))
+    }
 }
 
 fn shards_card(run: &RunState<'_>) -> Card {
@@ -172,11 +195,11 @@ fn disks_card(last_seconds: &Sample) -> Card {
 }
 
 fn replication_card(last_seconds: &Sample) -> Card {
-    let effect = match last_seconds.held {
-        0 => "No write is held back.".into(),
-        held => format!("Up to {} held back at once.", count(held, "write")),
+    let clause = match last_seconds.held {
+        0 => "no write was held back".into(),
+        held => format!("up to {} held back", count(held, "write")),
     };
-    card("Replication", &["reordering"], effect)
+    card("Replication", &["reordering"], during(last_seconds, &clause))
         .showing(View::Versions)
         .offering(Experiment::CutReplica)
 }
@@ -205,8 +228,7 @@ fn elections_card(run: &RunState<'_>) -> Card {
 }
 
 fn heartbeats_card(last_seconds: &Sample) -> Card {
-    let sent = count(last_seconds.per_second(last_seconds.heartbeats), "heartbeat");
-    let effect = format!("{sent} per second.");
+    let effect = rate_during(last_seconds, last_seconds.heartbeats, "heartbeat");
     card("Heartbeats", &["raft_heartbeat_ms"], effect).showing(View::Log)
 }
 
@@ -219,14 +241,12 @@ fn pre_vote_card(last_seconds: &Sample) -> Card {
 }
 
 fn network_card(last_seconds: &Sample) -> Card {
-    let sent = count(last_seconds.per_second(last_seconds.messages), "message");
-    let lost = last_seconds.per_second(last_seconds.lost);
-    let effect = format!("{sent} per second, {lost} lost.");
+    let sent = count(last_seconds.messages, "message");
+    let effect = during(last_seconds, &format!("{sent}, {} lost", last_seconds.lost));
     card("Network", &["latency", "loss"], effect)
 }
 
 fn load_card(last_seconds: &Sample) -> Card {
-    let answers = count(last_seconds.per_second(last_seconds.answered), "answer");
-    let effect = format!("{answers} per second.");
+    let effect = rate_during(last_seconds, last_seconds.answered, "answer");
     card("Load", &["requests"], effect)
 }

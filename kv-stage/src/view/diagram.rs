@@ -10,32 +10,13 @@ pub mod space_time;
 pub mod storage;
 pub mod versions;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use tsify::Tsify;
 
 use self::leases::Leases;
 use self::raft_log::Logs;
 use crate::run::RunState;
-pub use crate::scene::View;
-
-/// Which diagram the reader looks at, and which part of it.
-#[derive(Clone, Copy, Deserialize, Tsify)]
-pub struct Focus {
-    /// The kind of diagram.
-    pub view: View,
-    /// The node whose storage or Merkle trees are shown.
-    pub node: u16,
-    /// The node whose Merkle trees are compared with those of `node`; by default, one that differs. In the
-    /// gossip view, the node whose heartbeats are followed.
-    #[tsify(optional)]
-    pub peer: Option<u16>,
-    /// The partition that is opened in these trees; by default, one that differs.
-    #[tsify(optional)]
-    pub partition: Option<u16>,
-    /// The bucket that is opened in that partition; by default, one that differs.
-    #[tsify(optional)]
-    pub bucket: Option<u16>,
-}
+pub use crate::scene::{Focus, View};
 
 /// One mechanism in detail.
 #[derive(Serialize, Tsify)]
@@ -62,21 +43,20 @@ pub enum Diagram {
 /// The diagram in focus. Most diagrams need only the present state. Those of the Raft log and of a lock also show the
 /// past, which `logs` and `leases` have collected frame by frame.
 pub(crate) fn draw(run: &RunState<'_>, logs: &Logs, leases: &Leases, focus: &Focus) -> Diagram {
-    let RunState { cluster, .. } = *run;
     // The page may ask for a node that this cluster does not have.
     let focus = Focus { node: focus.node.min(run.world.nodes() - 1), ..*focus };
 
     match focus.view {
         View::Log => {
             let lost = run.checkers.map_or_else(Vec::new, |checkers| checkers.lost().into());
-            Diagram::Log(raft_log::RaftLog { lost, ..logs.raft_log(cluster) })
+            Diagram::Log(raft_log::RaftLog { lost, ..logs.raft_log(run.cluster) })
         }
         View::Leases => Diagram::Leases(leases.clone()),
         View::SpaceTime => Diagram::SpaceTime(space_time::space_time(run)),
         View::Versions => Diagram::Versions(versions::versions(run)),
         View::Storage => Diagram::Storage(storage::storage(run, focus.node)),
         View::Ring => Diagram::Ring(ring::ring(run)),
-        View::Merkle => Diagram::Merkle(merkle::merkle(cluster, &focus)),
+        View::Merkle => Diagram::Merkle(merkle::merkle(run, &focus)),
         View::Gossip => Diagram::Gossip(gossip::gossip(run, focus.peer)),
     }
 }

@@ -292,6 +292,8 @@ fn role_note(cluster: &Cluster, node: u16, group: Option<&GroupView>) -> Option<
         Some("leaving")
     } else if is_outside_group && shows_elections {
         Some("no vote")
+    } else if cluster.is_outside_shards(id) {
+        Some("in no shard")
     } else {
         None
     }
@@ -317,6 +319,14 @@ fn data_note(cluster: &Cluster, node: u16) -> Option<String> {
     None
 }
 
+/// Whether a node has a copy of the shown key that it must hand to the owners. The core lists no such hints.
+fn is_stand_in(cluster: &Cluster, node: u16) -> bool {
+    let is_moving = cluster.layout().is_none_or(|layout| !layout.is_settled());
+    !is_moving
+        && !cluster.shown_key_owners().contains(&node)
+        && !cluster.values_of_key(node, cluster.key()).is_empty()
+}
+
 /// What one of the extras that the script has asked for says about a node.
 fn extra_note(cluster: &Cluster, node: u16, extra: Extra, suspected_by: &[u16]) -> Option<String> {
     let running = cluster.world.node(node)?;
@@ -337,7 +347,7 @@ fn extra_note(cluster: &Cluster, node: u16, extra: Extra, suspected_by: &[u16]) 
             let (owner_ids, hints_per_owner): (Vec<_>, Vec<u64>) =
                 running.inspect().hints().into_iter().unzip();
             if hints_per_owner.is_empty() {
-                return None;
+                return is_stand_in(cluster, node).then(|| "hint for the owners".into());
             }
 
             let hints = count(hints_per_owner.iter().sum(), "hint");

@@ -74,6 +74,12 @@ impl<'a> Moment<'a> {
             }
             Claim::ChangeFailed(error) => world.operator_errors().last() == Some(error),
             Claim::Moved { moved, keys } => self.moved_keys() == Some((*moved, *keys)),
+            Claim::Shardless(nodes) => {
+                let shards = &world.layout().unwrap().causal.shards;
+                let is_in_shard =
+                    |node| shards.iter().any(|shard| shard.contains(&world.node_id(node)));
+                !nodes.iter().copied().any(is_in_shard)
+            }
             &Claim::News { origin, heartbeat, informed, .. } => {
                 let knows = |node| {
                     world.node(node).is_some_and(|running| {
@@ -240,6 +246,10 @@ impl<'a> Moment<'a> {
             Change::Woke => *action == Action::Resume { node },
             Change::Wiped => *action == Action::Wipe { node },
             Change::Repaired => *action == Action::Free { node },
+            Change::Reconnected => match *action {
+                Action::Reconnect { from, .. } => from == node,
+                _ => *action == Action::Heal,
+            },
             Change::TimedOut => {
                 matches!(*action, Action::TimeOut { node: target, .. } if target == node)
             }

@@ -96,6 +96,13 @@ impl Player {
             Instruction::Experiment(experiment) => {
                 replacement = experiment.commands(run.cluster)?
             }
+            Instruction::ReplaceDisk(node) => {
+                let name = name(node);
+                if !run.cluster.is_awake(node) {
+                    return refuse(format!("{name} is not running, so it keeps its disk"));
+                }
+                replacement = vec![format!("wipe {name}"), format!("restart {name}")];
+            }
             Instruction::Stage(ref command) => self.stage.act(command)?,
         }
 

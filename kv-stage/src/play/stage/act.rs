@@ -19,7 +19,7 @@ use crate::claim::{Change, Claim};
 use crate::run::faults::faulty_nodes;
 use crate::run::rules::{self, Rule};
 use crate::run::{
-    Checkers, Disks, Fault, Loader, News, Promises, SliderDefinition, click_actions, events,
+    Checkers, Fault, Loader, News, Promises, SliderDefinition, click_actions, events,
 };
 use crate::scene::State;
 use crate::script::command::{Command, KEYS_MAX};
@@ -53,6 +53,7 @@ impl Stage {
         };
 
         self.tell(claim);
+        self.temporary.follow(&self.cluster.world);
         // Changes of members and settings go to one node, the *operator's*. The command may have crashed that node or
         // cut it off, so choose again.
         self.members.choose_operator(&self.cluster);
@@ -96,6 +97,7 @@ impl Stage {
             Command::Call(ref call) => self.calls.begin(&mut cluster.world, call),
             Command::Batch(node, ref values) => self.send_batch(node, values)?,
             Command::LoadAll => self.load_all()?,
+            Command::Inherit(servers) => self.inherit(servers)?,
             Command::With(ref extras) => setup.extras.clone_from(extras),
             Command::Sliders(ref names) => setup.sliders.clone_from(names),
             Command::View(view) => setup.view = view,
@@ -117,6 +119,8 @@ impl Stage {
             Command::Slide(slider, value) => {
                 claim = pins.move_unless_pinned(cluster, members, slider, value)?;
             }
+            Command::Temporarily(change) => claim = self.change_temporarily(change)?,
+            Command::Undo => claim = self.undo()?,
             Command::SetAll(ref pairs) => members.set(cluster, pins.unpinned_settings(pairs)?)?,
             Command::Load { owner, keys, bytes } => self.load(owner, keys, bytes)?,
             Command::Reread(node) => {
@@ -155,12 +159,12 @@ impl Stage {
         self.clients.forget_requests();
         self.purposes.forget_ended();
         self.story.forget_headline();
-        self.disks = Disks::default();
+        self.disks.forget_holdings();
         self.promises = Promises::default();
     }
 
     /// Carries out an action, and tells of it.
-    fn perform(&mut self, action: Action) -> Result<(), ActionRefused> {
+    pub(super) fn perform(&mut self, action: Action) -> Result<(), ActionRefused> {
         // These observers must see the cluster before the action changes it.
         self.members.before_action(&self.cluster.world, &action);
         self.cluster.before_action(&action);
@@ -223,6 +227,22 @@ impl Stage {
                 return refuse("no running node can take these keys");
             };
             self.send_unseen(write)?;
+        }
+        Ok(())
+    }
+
+    /// Lets the partitions of the shown keys look as if this many servers had written them, and had then left.
+    fn inherit(&mut self, servers: u8) -> Result<(), ActionRefused> {
+        if self.cluster.setup.keyspace != Keyspace::Eventual {
+            return refuse("only the keys of `eventual` can inherit counters; show one first");
+        }
+
+        for key in self.cluster.setup.keys.clone() {
+            let Some(delete) = Loader::delete_with_past(&self.cluster, key.as_bytes(), servers)
+            else {
+                return refuse("no running node can take these keys");
+            };
+            self.send_unseen(delete)?;
         }
         Ok(())
     }
@@ -303,6 +323,7 @@ impl Stage {
             self.faults.repair(&mut self.cluster.world, node)?;
             let has_failed_to_start = self.world().failure(node).is_some();
             if has_failed_to_start {
+                self.cluster.before_action(&Action::Wipe { node });
                 self.inventory.before_action(&self.cluster, &Action::Wipe { node });
                 self.cluster.world.act(Action::Wipe { node })?;
             }

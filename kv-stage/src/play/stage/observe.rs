@@ -156,6 +156,11 @@ impl Stage {
             self.inventory.renew(&self.cluster);
             let Ring { moved_keys, keys, .. } = ring(&self.run_state());
             self.tell(Some(Claim::Moved { moved: moved_keys, keys }));
+
+            let shardless = self.cluster.members_without_shard();
+            if !shardless.is_empty() {
+                self.tell(Some(Claim::Shardless(shardless)));
+            }
         }
     }
 

@@ -9,8 +9,10 @@ use std::rc::Rc;
 use kv_sim::config::refuse;
 
 use super::{Input, Tape};
+use crate::run::terminal::check_spelling;
 use crate::scene::Caption;
-use crate::script::lesson::{Lesson, LessonError, Recorded, cue_line, lines};
+use crate::script::lesson::{Lesson, LessonError, Recorded, caption_lines, cue_line, lines};
+use crate::words::first_word;
 
 impl Tape {
     /// The script with this title, in which the current branch and these captions are the step's recorded run.
@@ -65,7 +67,10 @@ impl Tape {
     /// # Errors
     ///
     /// If one of its commands is refused, unless a slider is pinned. A demo may pin a slider just to show that refusal.
+    /// Also if a line of the step for the command line has a mistake.
     pub fn rehearse(&self) -> Result<(), LessonError> {
+        self.check_typed_lines()?;
+
         let recorded = self.recorded();
         let mut player = self.beginnings[self.step].clone();
         player.pin_sliders(&recorded.pins, recorded.twin.as_ref())?;
@@ -82,6 +87,19 @@ impl Tape {
         Ok(())
     }
 
+    /// Checks the step's lines that begin with `kv`. Playing them refuses nothing: it only prints their errors.
+    fn check_typed_lines(&self) -> Result<(), LessonError> {
+        let step = &self.lesson.steps[self.step];
+        let cues = step.recorded.commands.iter().map(|cue| &cue.line);
+
+        for line in step.preparation.iter().chain(&step.commands).chain(cues) {
+            let text = self.beginnings[self.step].fill_in(&line.text);
+            let ("kv", typed) = first_word(&text) else { continue };
+            check_spelling(&with_any_node(typed)).map_err(|error| line.blame(&error))?;
+        }
+        Ok(())
+    }
+
     pub(super) fn recorded(&self) -> &Recorded {
         &self.lesson.steps[self.step].recorded
     }
@@ -92,11 +110,6 @@ impl Tape {
         let cues = self.recorded().commands.iter();
         cues.map(|cue| Input { frame: cue.frame, command: cue.line.text.clone(), waited: false })
             .collect()
-    }
-
-    pub(super) fn captions(&self) -> Vec<Caption> {
-        let captions = self.recorded().captions.iter();
-        captions.map(|cue| Caption { frame: cue.frame, text: cue.line.text.clone() }).collect()
     }
 
     /// How many captions are still true: those before the first frame in which the reader's commands differ from the
@@ -138,7 +151,7 @@ impl Tape {
             while let Some(input) = inputs.next_if(|input| input.frame <= caption.frame) {
                 text.push(cue_line(input.frame, &input.command));
             }
-            text.push(cue_line(caption.frame, &format!("say {}", caption.text)));
+            text.extend(caption_lines(caption));
         }
         text.extend(inputs.map(|input| cue_line(input.frame, &input.command)));
         if branch.length > 0 {
@@ -147,6 +160,13 @@ impl Tape {
 
         text.iter().map(|line| on_one_line(line) + "\n").collect()
     }
+}
+
+/// Puts n1 in the place of each word such as `{leader}`, whose node is chosen only while the step plays.
+fn with_any_node(typed: &str) -> String {
+    let is_placeholder = |word: &str| word.starts_with('{') && word.ends_with('}');
+    let words = typed.split(' ').map(|word| if is_placeholder(word) { "n1" } else { word });
+    words.collect::<Vec<_>>().join(" ")
 }
 
 /// Replaces line breaks, because a text from a link must not add lines of its own to the script.

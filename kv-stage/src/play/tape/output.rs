@@ -86,7 +86,7 @@ impl Tape {
             branches: self.branches.iter().map(|branch| (branch.from, branch.length)).collect(),
             branch: self.branch,
             is_recorded: !self.recorded().is_empty(),
-            captions: self.captions(),
+            captions: self.recorded().captions.clone(),
             true_captions: self.true_captions(),
         }
     }

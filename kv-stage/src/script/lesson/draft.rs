@@ -10,8 +10,7 @@ use std::mem;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::primitives::injected_bugs::Bugs;
 use kv_sim::action::command::quoted;
-use kv_sim::config::refuse;
-use kv_sim::{Action, ActionRefused, ClientOperation, NetworkConfig, Run, TimedAction};
+use kv_sim::{Action, Choices, ClientOperation, NetworkConfig, Run, TimedAction};
 
 use crate::run::clients::CLIENTS_MAX;
 use crate::run::rules;
@@ -38,12 +37,10 @@ struct ClientRequest<'a> {
 }
 
 /// The text of a lesson with one step, which repeats the run exactly.
-///
-/// # Errors
-///
-/// If the run has a key or value that is too long for the page, or is not text.
-pub fn draft(run: &Run) -> Result<String, ActionRefused> {
-    let requests: Vec<_> = run.actions.iter().filter_map(ClientRequest::of).collect();
+#[must_use]
+pub fn draft(run: &Run) -> String {
+    let actions: Vec<TimedAction> = run.actions.iter().map(simplified).collect();
+    let requests: Vec<_> = actions.iter().filter_map(ClientRequest::of).collect();
     let shown = ShownRequests::among(&requests);
     let first_shown = requests.iter().find(|request| shown.contains(request));
     let show_command = first_shown.map_or_else(|| "show k1".into(), ClientRequest::show_command);
@@ -56,9 +53,9 @@ pub fn draft(run: &Run) -> Result<String, ActionRefused> {
         drawn_clients: Vec::new(),
         bugs: Bugs::default(),
     };
-    for timed in &run.actions {
+    for timed in &actions {
         script.wait_until(timed.at);
-        let command = script.command_for(&timed.action)?;
+        let command = script.command_for(&timed.action);
         match ClientRequest::of(timed).filter(|request| shown.contains(request)) {
             Some(request) => script.add_shown_request(request, command),
             None => script.lines.push(command),
@@ -67,7 +64,20 @@ pub fn draft(run: &Run) -> Result<String, ActionRefused> {
 
     // `take` ends the step.
     script.lines.extend([wait_command(run.until), "take\n".into()]);
-    Ok(script.lines.join("\n"))
+    script.lines.join("\n")
+}
+
+/// Turns a request of the command line into a plain one if it has no options, so that a client can be drawn for it.
+fn simplified(timed: &TimedAction) -> TimedAction {
+    let action = match timed.action.clone() {
+        Action::ClientWith { client, node, operation, choices }
+            if choices == Choices::default() =>
+        {
+            Action::Client { client, node, operation }
+        }
+        other => other,
+    };
+    TimedAction { at: timed.at, action }
 }
 
 /// Which requests of a run the page draws.
@@ -116,16 +126,12 @@ impl Script {
 
     /// The command for the next action. If possible, a change of the injected bugs is written in the page's terms, as
     /// in `without pre_vote`.
-    fn command_for(&mut self, action: &Action) -> Result<String, ActionRefused> {
-        let Some(command) = action.command() else {
-            return refuse(
-                "the run has a key or value that is too long for the page, or is not text",
-            );
-        };
-        let Action::Bugs(after) = *action else { return Ok(command) };
+    fn command_for(&mut self, action: &Action) -> String {
+        let Some(command) = action.command() else { return action.encoded_command() };
+        let Action::Bugs(after) = *action else { return command };
 
         let before = mem::replace(&mut self.bugs, after);
-        Ok(without_command(before, after).unwrap_or(command))
+        without_command(before, after).unwrap_or(command)
     }
 
     /// Selects the key of a request, and adds its command under the name of its client.
@@ -192,11 +198,11 @@ fn wait_command(until: Mono) -> String {
 }
 
 impl<'a> ClientRequest<'a> {
+    /// `None` for other actions, and for a request whose key or value no client of the page could show.
     fn of(timed: &'a TimedAction) -> Option<Self> {
-        match &timed.action {
-            Action::Client { client, operation, .. } => Some(Self { client: *client, operation }),
-            _ => None,
-        }
+        let Action::Client { client, operation, .. } = &timed.action else { return None };
+        let is_readable = timed.action.command().is_some();
+        is_readable.then_some(Self { client: *client, operation })
     }
 
     /// Whether a client of the page has sent the request.

@@ -1,6 +1,7 @@
 //! Parses the *recorded run* in a step of a lesson: commands and captions of the author, which play by themselves.
 //!
 //! `at 3s crash n1` gives a command, `at 4s say Watch n2.` shows a caption, and `at 9s end` sets the length.
+//! `at 4s open merkle n2` opens a diagram with the caption of that time, and `at 4s open nothing` closes it.
 //! `pin read_quorum 2` pins a slider to a value from the beginning. `pin twin read_quorum 1` adds a *twin*: a second
 //! cluster that gets the same commands, but has this value.
 //!
@@ -8,12 +9,13 @@
 //! reader who rewinds, so the page shows the very run that the author saw.
 
 use kv_sim::ActionRefused;
-use kv_sim::action::command::number;
+use kv_sim::action::command::{node_of, number};
 use kv_sim::config::refuse;
 
 use super::Line;
 use crate::run::Pin;
-use crate::words::first_word;
+use crate::scene::{Caption, CaptionView, Focus, View};
+use crate::words::{first_word, name, pairs};
 
 const FRAMES_PER_SECOND: u32 = 60;
 /// The longest recorded run: a day.
@@ -30,12 +32,12 @@ pub(crate) struct Recorded {
     /// The commands, in the order of their frames.
     pub(crate) commands: Vec<Cue>,
     /// The captions, in the order of their frames. A frame has at most one.
-    pub(crate) captions: Vec<Cue>,
+    pub(crate) captions: Vec<Caption>,
     /// The last frame.
     pub(crate) length: u32,
 }
 
-/// A command or a caption, and the frame at which it is due.
+/// A command, and the frame at which it is due.
 #[derive(Clone)]
 pub(crate) struct Cue {
     pub(crate) frame: u32,
@@ -47,7 +49,6 @@ impl Recorded {
     pub(super) fn add_cue(&mut self, text: &str, line_number: u32) -> Result<(), ActionRefused> {
         let (time, command) = first_word(text);
         let frame = frame_of(time)?;
-        let cue = |text: &str| Cue { frame, line: Line { number: line_number, text: text.into() } };
         self.length = self.length.max(frame);
 
         match first_word(command) {
@@ -62,8 +63,24 @@ impl Recorded {
             ("say", _) if self.captions.iter().any(|caption| caption.frame == frame) => {
                 return refuse(format!("there is already a caption at {time}"));
             }
-            ("say", caption) => insert(&mut self.captions, cue(caption)),
-            _ => insert(&mut self.commands, cue(command)),
+            ("say", text) => {
+                let caption = Caption { frame, text: text.into(), view: CaptionView::Unchanged };
+                let place = self.captions.partition_point(|earlier| earlier.frame < frame);
+                self.captions.insert(place, caption);
+            }
+            ("open", view) => {
+                let caption = self.captions.iter_mut().find(|caption| caption.frame == frame);
+                let Some(caption) = caption else {
+                    return refuse(format!("`open` must follow a caption at {time}"));
+                };
+                caption.view = view_of(view)?;
+            }
+            _ => {
+                // The commands of one frame keep the order of their lines.
+                let line = Line { number: line_number, text: command.into() };
+                let place = self.commands.partition_point(|earlier| earlier.frame <= frame);
+                self.commands.insert(place, Cue { frame, line });
+            }
         }
         Ok(())
     }
@@ -119,8 +136,49 @@ fn frame_of(time: &str) -> Result<u32, ActionRefused> {
     }
 }
 
-/// Keeps cues in the order of their frames, and those of one frame in the order of their lines.
-fn insert(cues: &mut Vec<Cue>, cue: Cue) {
-    let place = cues.partition_point(|earlier| earlier.frame <= cue.frame);
-    cues.insert(place, cue);
+/// The lines of a caption: its text, and then its diagram if it has a say in that.
+pub(crate) fn caption_lines(caption: &Caption) -> Vec<String> {
+    let text = cue_line(caption.frame, &format!("say {}", caption.text));
+    let view = match caption.view {
+        CaptionView::Unchanged => return vec![text],
+        CaptionView::Closed => "nothing".into(),
+        CaptionView::Open(focus) => focus_text(focus),
+    };
+    vec![text, cue_line(caption.frame, &format!("open {view}"))]
+}
+
+/// Writes what [`view_of`] reads.
+fn focus_text(Focus { view, node, peer, partition, bucket }: Focus) -> String {
+    let mut words = vec![view.name().into(), name(node)];
+    words.extend(peer.map(|peer| format!("peer={}", name(peer))));
+    words.extend(partition.map(|partition| format!("partition={partition}")));
+    words.extend(bucket.map(|bucket| format!("bucket={bucket}")));
+    words.join(" ")
+}
+
+/// Reads what follows `open`, such as `ring`, `merkle n2 peer=n3 partition=4 bucket=1` or `nothing`.
+fn view_of(text: &str) -> Result<CaptionView, ActionRefused> {
+    if text == "nothing" {
+        return Ok(CaptionView::Closed);
+    }
+
+    let (view, rest) = first_word(text);
+    let (node, options) = first_word(rest);
+    let view = View::parse(view)?;
+    let node = if node.is_empty() { 0 } else { node_of(node)? };
+
+    let mut focus = Focus { view, node, peer: None, partition: None, bucket: None };
+    for (option, value) in pairs(options)? {
+        match option {
+            "peer" => focus.peer = Some(node_of(value)?),
+            "partition" => focus.partition = Some(number(value)?),
+            "bucket" => focus.bucket = Some(number(value)?),
+            _ => {
+                return refuse(format!(
+                    "a view has a peer, a partition or a bucket, but no {option}"
+                ));
+            }
+        }
+    }
+    Ok(CaptionView::Open(focus))
 }

@@ -4,19 +4,23 @@
 //! follows one path down: it lists the partitions that both nodes own, *opens* one to list its buckets, and opens one
 //! bucket to list its keys. Partitions and buckets are both called *branches*. The reader's choice of path is the
 //! [`Focus`], which also names the first node, the one *in focus*. By default, the path leads to a key in which the two
-//! nodes differ.
+//! nodes differ, and one of the two is the node that most needs a repair.
+
+use std::cmp::Reverse;
 
 use kv_core::eventual::TreeView;
 use kv_core::model::id::PartitionId;
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::Setting;
+use kv_core::model::version::Dot;
 use kv_core::model::{Keyspace, ring};
+use kv_sim::Action;
 use serde::Serialize;
 use tsify::Tsify;
 
 use super::Focus;
-use super::versions::writer_name;
-use crate::run::Cluster;
+use crate::lists::distinct;
+use crate::run::{Cluster, RunState};
 use crate::words::text;
 
 /// How many branches of a level are shown.
@@ -29,9 +33,9 @@ const KEYS_SHOWN: usize = 4;
 pub struct Merkle {
     /// The two nodes.
     pub nodes: (u16, u16),
-    /// The running nodes with which the first one shares partitions.
+    /// The nodes with which the first one shares partitions.
     pub peers: Vec<u16>,
-    /// The partitions, and then the buckets of the open partition. Empty unless both nodes run.
+    /// The partitions, and then the buckets of the open partition. Empty unless the trees of both nodes are known.
     pub levels: Vec<Level>,
     /// The first keys of the open bucket, with their values on both nodes.
     pub keys: Vec<(String, String, String)>,
@@ -93,21 +97,31 @@ struct Trees<'a> {
     partitions: Vec<OwnedPartition>,
 }
 
-/// Builds the diagram. It has no levels unless the node in focus and one of its peers are running.
-pub(super) fn merkle(cluster: &Cluster, focus: &Focus) -> Merkle {
+/// Builds the diagram. It has no levels unless the trees of the node in focus and of one of its peers are known.
+pub(super) fn merkle(run: &RunState<'_>, focus: &Focus) -> Merkle {
+    let cluster = run.cluster;
     let Some(layout) = cluster.world.layout() else { return Merkle::default() };
-    let node = focus.node;
-    let trees = Trees::new(cluster, layout, node);
+    let patient = most_in_need_of_repair(run);
 
+    // In a large cluster, that node may share nothing with the one in focus. It then takes the focus itself.
+    let mut trees = Trees::new(cluster, layout, focus.node);
+    if let Some(patient) = patient
+        && focus.peer.is_none()
+        && trees.shared_with(patient).next().is_none()
+    {
+        trees = Trees::new(cluster, layout, patient);
+    }
+
+    let node = trees.node;
     let peers = trees.peers();
-    let peer = trees.choose_peer(&peers, focus.peer);
-    let Some((peer, running)) = peer.zip(cluster.world.node(node)) else {
+    let peer = trees.choose_peer(&peers, focus.peer, patient);
+    let Some(peer) = peer.filter(|_| has_known_trees(cluster, node)) else {
         return Merkle { nodes: (node, node), ..Merkle::default() };
     };
 
     // Open one partition, and one of its buckets.
     let partitions = layout.ring.partitions();
-    let buckets = running.settings().get(Setting::MerkleBuckets) as usize;
+    let buckets = run.sliders().setting_value(Setting::MerkleBuckets) as usize;
     let partition_of = |key: &[u8]| ring::partition_of(key, partitions);
     let bucket_of = |key: &[u8]| TreeView::bucket_of(key, partitions, buckets) as u16;
     let partition_level =
@@ -139,6 +153,37 @@ pub(super) fn merkle(cluster: &Cluster, focus: &Focus) -> Merkle {
     Merkle { nodes: (node, peer), peers, levels, keys, contest }
 }
 
+/// The node that is behind for most keys, or else the one that was wiped last.
+fn most_in_need_of_repair(run: &RunState<'_>) -> Option<u16> {
+    let cluster = run.cluster;
+    let keys_behind = |node: &u16| run.inventory.key_counts(*node).behind;
+    let behind = cluster
+        .nodes()
+        .filter(|node| keys_behind(node) > 0 && has_known_trees(cluster, *node))
+        .min_by_key(|node| Reverse(keys_behind(node)));
+    if behind.is_some() {
+        return behind;
+    }
+
+    let wiped = run.world.actions().iter().rev().find_map(|timed| match timed.action {
+        Action::Wipe { node } => Some(node),
+        _ => None,
+    });
+    wiped.filter(|node| has_known_trees(cluster, *node) && !cluster.is_removed(*node))
+}
+
+/// Whether a node runs, or has not run since it was wiped. Its trees are then known to be empty.
+fn has_known_trees(cluster: &Cluster, node: u16) -> bool {
+    if cluster.world.is_up(node) {
+        return true;
+    }
+
+    let wipe = Action::Wipe { node };
+    let start = Action::Restart { node };
+    let mut latest_first = cluster.world.actions().iter().rev().map(|timed| &timed.action);
+    latest_first.find(|action| **action == wipe || **action == start) == Some(&wipe)
+}
+
 impl<'a> Trees<'a> {
     fn new(cluster: &'a Cluster, layout: &Layout, node: u16) -> Self {
         let id = cluster.world.node_id(node);
@@ -156,21 +201,22 @@ impl<'a> Trees<'a> {
         self.partitions.iter().filter(move |partition| partition.owners.contains(&peer))
     }
 
-    /// The other running nodes that own one of the partitions.
+    /// The other nodes that own one of the partitions, and whose trees are known.
     fn peers(&self) -> Vec<u16> {
         let is_peer = |&other: &u16| {
             other != self.node
-                && self.cluster.world.is_up(other)
                 && self.shared_with(other).next().is_some()
+                && has_known_trees(self.cluster, other)
         };
         self.cluster.nodes().filter(is_peer).collect()
     }
 
-    /// The peer that the reader has chosen, if it is still a peer. Otherwise, this prefers an owner of the key that the
-    /// figure follows, and among equals one whose trees differ from this node's.
-    fn choose_peer(&self, peers: &[u16], chosen: Option<u16>) -> Option<u16> {
-        if chosen.is_some_and(|peer| peers.contains(&peer)) {
-            return chosen;
+    /// The peer that the reader has chosen, or else the `patient`, if that is a peer. Otherwise, this prefers an owner
+    /// of the key that the figure follows, and among equals one whose trees differ from this node's.
+    fn choose_peer(&self, peers: &[u16], chosen: Option<u16>, patient: Option<u16>) -> Option<u16> {
+        let preferred = chosen.into_iter().chain(patient).find(|peer| peers.contains(peer));
+        if preferred.is_some() {
+            return preferred;
         }
 
         let owners = self.cluster.shown_key_owners();
@@ -222,22 +268,19 @@ fn value_text(cluster: &Cluster, node: u16, key: &[u8]) -> String {
 
 /// The version vectors of a key on two nodes, with a column for each writer that either copy knows.
 fn version_vectors(cluster: &Cluster, key: &[u8], nodes: [u16; 2]) -> Contest {
-    let clocks = nodes.map(|node| {
-        let object = cluster.world.object(node, key);
-        object.map(|object| object.clock().clone()).unwrap_or_default()
-    });
-    let mut merged = clocks[0].clone();
-    merged.merge(&clocks[1]);
+    // Either copy may have pruned a write that the other one names.
+    let named_writes: Vec<Dot> = nodes.map(|node| cluster.stored_vector(node, key)).concat();
+    let actors = distinct(named_writes.iter().map(|write| write.actor).collect());
 
-    let mut writers = Vec::new();
-    let mut vectors = [Vec::new(), Vec::new()];
-    for (actor, _) in merged.entries() {
-        writers.push(writer_name(cluster, actor));
-        for (vector, clock) in vectors.iter_mut().zip(&clocks) {
-            let seen = clock.entries().find(|(other, _)| *other == actor);
-            vector.push(seen.map_or(0, |(_, entry)| entry.counter));
-        }
-    }
+    let vectors = nodes.map(|node| {
+        let seen = cluster.seen_pairs(node, key, &named_writes);
+        let counter_of = |actor| {
+            let pair = seen.iter().find(|pair| pair.latest.actor == actor);
+            pair.map_or(0, |pair| pair.latest.counter)
+        };
+        actors.iter().copied().map(counter_of).collect()
+    });
+    let writers = actors.into_iter().map(|actor| cluster.writer_name(actor)).collect();
     Contest { key: text(key), writers, vectors }
 }
 

@@ -84,10 +84,22 @@ pub(super) fn space_time(run: &RunState<'_>) -> SpaceTime {
 
     // The run keeps only the latest messages. Once it has dropped some, the diagram begins with the oldest one left,
     // because earlier requests would look as if they had needed no messages.
-    let since = match messages.iter().map(|message| message.info.sent).min() {
+    let mut since = match messages.iter().map(|message| message.info.sent).min() {
         Some(oldest) if run.messages.is_forgetting() => oldest,
         _ => story.began(),
     };
+
+    // A whole cluster keeps the other messages of its Raft group apart, and forgets those sooner.
+    if cluster.shown_group_id().is_some() {
+        let traffic = &run.messages.raft_traffic;
+        if let Some(oldest) = traffic.messages().next()
+            && traffic.is_forgetting()
+        {
+            since = since.max(oldest.info.sent);
+        }
+        messages.extend(traffic.messages());
+        messages.retain(|message| message.info.sent >= since);
+    }
 
     // A write to `eventual` first reads its key. The run keeps the messages of those reads in a list of their own.
     messages

@@ -2,24 +2,25 @@
 //!
 //! The table has a row for each running owner's copy of the key, and for the context of each client that has an answer.
 //! It has a column for each writer. A cell is the counter of that writer's latest write which the copy or client has
-//! seen. The core identifies a writer by an *actor*, usually a data folder, so this file also finds readable names for
-//! actors, such as "n1", "n1.1" or "old n1".
+//! seen. The core identifies a writer by an *actor*, usually a data folder.
+//!
+//! A copy counts as having seen the writes whose counters were *pruned* from its vector, because its node remembers
+//! them. The table marks these counters.
 
 use kv_core::model::Keyspace;
 use kv_core::model::causality::{Actor, CausalDot};
-use kv_core::model::id::{Incarnation, NodeId};
 use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
-use kv_core::model::ring::layout::Member;
 use kv_core::model::settings::Setting;
 use kv_core::model::version::Dot;
 use serde::Serialize;
 use tsify::Tsify;
 
-use crate::run::{Client, Cluster, RunState, SMALL_CLUSTER_MAX, SliderDefinition};
+use crate::run::copies::vectors::Pair;
+use crate::run::{Client, Cluster, RunState, SMALL_CLUSTER_MAX};
 use crate::scene::{Tone, Word};
-use crate::words::{alternatives, joined, name};
+use crate::words::{alternatives, joined, name, text};
 
 /// A table with one column for each writer.
 #[derive(Debug, Serialize, Tsify)]
@@ -30,6 +31,19 @@ pub struct Versions {
     pub rows: Vec<VersionRow>,
     /// How many counters the vector of an eventual key keeps.
     pub threshold: Option<u64>,
+    /// In a whole cluster, the longest vector of the eventual keys that were written last.
+    pub longest: Option<LongestVector>,
+}
+
+/// The vector of one copy of any key.
+#[derive(Debug, Serialize, Tsify)]
+pub struct LongestVector {
+    /// The key.
+    pub key: String,
+    /// The node that has the copy.
+    pub node: u16,
+    /// The latest write of each writer.
+    pub pairs: Vec<SeenWrite>,
 }
 
 /// The vector of a copy, or the context of a client.
@@ -41,12 +55,19 @@ pub struct VersionRow {
     pub value: Word,
     /// For each writer, the latest write that the copy or client has seen; 0 for none.
     pub counters: Vec<u64>,
+    /// For each writer, whether the copy has seen that write, but its vector has no counter for it.
+    pub pruned: Vec<bool>,
 }
 
 /// A write that a copy or a client has seen.
-struct SeenWrite {
-    writer: String,
-    counter: u64,
+#[derive(Debug, Serialize, Tsify)]
+pub struct SeenWrite {
+    /// The name of the writer.
+    pub writer: String,
+    /// The number of the write among those of its writer.
+    pub counter: u64,
+    /// Whether the copy's vector has no counter for the writer.
+    pub is_pruned: bool,
 }
 
 /// A copy or a client with the writes that it has seen. It becomes a row once all writers, the columns, are known.
@@ -58,38 +79,52 @@ struct RowDraft {
 
 impl RowDraft {
     fn into_row(self, writers: &[String]) -> VersionRow {
-        let latest = |writer: &String| {
-            let writes = self.seen.iter().filter(|write| write.writer == *writer);
-            writes.map(|write| write.counter).max().unwrap_or(0)
+        let mut row = VersionRow {
+            name: self.name,
+            value: self.value,
+            counters: Vec::new(),
+            pruned: Vec::new(),
         };
-        let counters = writers.iter().map(latest).collect();
-        VersionRow { name: self.name, value: self.value, counters }
+        for writer in writers {
+            let writes = self.seen.iter().filter(|write| write.writer == *writer);
+            let latest = writes.max_by_key(|write| write.counter);
+            row.counters.push(latest.map_or(0, |write| write.counter));
+            row.pruned.push(latest.is_some_and(|write| write.is_pruned));
+        }
+        row
     }
 }
 
 /// Builds the table.
 pub(super) fn versions(run: &RunState<'_>) -> Versions {
     let cluster = run.cluster;
-    let mut drafts = Vec::new();
 
     // A large cluster may have too many owners to list.
     let running = cluster.shown_key_owners().into_iter().filter(|node| run.world.is_up(*node));
-    for node in running.take(SMALL_CLUSTER_MAX.into()) {
+    let owners: Vec<u16> = running.take(SMALL_CLUSTER_MAX.into()).collect();
+    let has_succeeded =
+        |client: &&Client| client.answer_word().is_some_and(|word| word.tone != Tone::Failed);
+    let clients: Vec<&Client> = run.clients.iter().filter(has_succeeded).collect();
+
+    // A copy may have pruned any write that another row names.
+    let in_copies = owners.iter().flat_map(|node| cluster.stored_vector(*node, cluster.key()));
+    let in_contexts = clients.iter().flat_map(|client| eventual_context(client));
+    let named_writes: Vec<Dot> = in_copies.chain(in_contexts).collect();
+
+    let mut drafts = Vec::new();
+    for node in owners {
         drafts.push(RowDraft {
             name: name(node),
             value: values_of_copy(cluster, node),
-            seen: seen_by_node(cluster, node),
+            seen: seen_by_node(cluster, node, &named_writes),
         });
     }
-    for client in run.clients.iter() {
-        let has_succeeded = client.answer_word().is_some_and(|word| word.tone != Tone::Failed);
-        if has_succeeded {
-            drafts.push(RowDraft {
-                name: client.name.clone(),
-                value: Tone::Plain.word("context"),
-                seen: seen_by_client(cluster, client),
-            });
-        }
+    for client in clients {
+        drafts.push(RowDraft {
+            name: client.name.clone(),
+            value: Tone::Plain.word("context"),
+            seen: seen_by_client(cluster, client),
+        });
     }
 
     // Shorter names come first, so that n2 stands before n10.
@@ -99,17 +134,18 @@ pub(super) fn versions(run: &RunState<'_>) -> Versions {
     writers.dedup();
 
     let rows = drafts.into_iter().map(|draft| draft.into_row(&writers)).collect();
-    Versions { writers, rows, threshold: threshold(run) }
+    let is_eventual = cluster.setup.keyspace == Keyspace::Eventual;
+    let threshold = is_eventual.then(|| run.sliders().setting_value(Setting::ClockThreshold));
+    let longest = if is_eventual && cluster.is_whole() { longest_vector(cluster) } else { None };
+    Versions { writers, rows, threshold, longest }
 }
 
-/// The setting that limits the counters in a vector. `None` outside of `eventual`.
-fn threshold(run: &RunState<'_>) -> Option<u64> {
-    if run.cluster.setup.keyspace != Keyspace::Eventual {
-        return None;
-    }
-
-    let slider = SliderDefinition::named(Setting::ClockThreshold.spec().name).ok()?;
-    Some(run.sliders().value(slider))
+fn longest_vector(cluster: &Cluster) -> Option<LongestVector> {
+    let vector = cluster.longest_recent_vector()?;
+    let mut pairs: Vec<SeenWrite> =
+        vector.pairs.into_iter().map(|pair| eventual_write(cluster, pair)).collect();
+    pairs.sort_by_key(|pair| (pair.writer.len(), pair.writer.clone()));
+    Some(LongestVector { key: text(&vector.key), node: vector.node, pairs })
 }
 
 /// The values of a copy: the siblings of one key, as in "eggs or tea", or else a list of keys with their values.
@@ -123,16 +159,14 @@ fn values_of_copy(cluster: &Cluster, node: u16) -> Word {
 }
 
 /// The writes that a node's copies of the shown keys have seen. A *dot* names one write by its actor and its counter.
-fn seen_by_node(cluster: &Cluster, node: u16) -> Vec<SeenWrite> {
+///
+/// An eventual copy is also asked about the `candidates`, which it may have pruned.
+fn seen_by_node(cluster: &Cluster, node: u16, candidates: &[Dot]) -> Vec<SeenWrite> {
     let Cluster { world, setup, .. } = cluster;
     match setup.keyspace {
         Keyspace::Eventual => {
-            let Some(object) = world.object(node, cluster.key()) else { return Vec::new() };
-            let dots = object
-                .clock()
-                .entries()
-                .map(|(actor, entry)| Dot { actor, counter: entry.counter });
-            dots.map(|dot| eventual_write(cluster, dot)).collect()
+            let pairs = cluster.seen_pairs(node, cluster.key(), candidates);
+            pairs.into_iter().map(|pair| eventual_write(cluster, pair)).collect()
         }
         Keyspace::Causal => {
             let mut seen = Vec::new();
@@ -157,9 +191,10 @@ fn seen_by_client(cluster: &Cluster, client: &Client) -> Vec<SeenWrite> {
     let Some((_, Ok(reply))) = &answer.record.outcome else { return Vec::new() };
 
     match reply {
-        Reply::Eventual(
-            EventualReply::Read { context, .. } | EventualReply::Written { context, .. },
-        ) => context.latest().map(|dot| eventual_write(cluster, dot)).collect(),
+        Reply::Eventual(_) => {
+            let write = |latest| eventual_write(cluster, Pair { latest, is_pruned: false });
+            eventual_context(client).into_iter().map(write).collect()
+        }
         Reply::Causal(_) => {
             let context = client.id.and_then(|id| cluster.world.causal_context(id));
             let dots = context.iter().flat_map(|context| context.writes.latest());
@@ -175,73 +210,21 @@ fn seen_by_client(cluster: &Cluster, client: &Client) -> Vec<SeenWrite> {
     }
 }
 
-fn eventual_write(cluster: &Cluster, dot: Dot) -> SeenWrite {
-    SeenWrite { writer: writer_name(cluster, dot.actor), counter: dot.counter }
+/// The writes in the context of a client's latest answer. Empty unless that came from `eventual`.
+fn eventual_context(client: &Client) -> Vec<Dot> {
+    let Some(answer) = &client.answer else { return Vec::new() };
+    let Some((_, Ok(Reply::Eventual(reply)))) = &answer.record.outcome else { return Vec::new() };
+
+    match reply {
+        EventualReply::Read { context, .. } | EventualReply::Written { context, .. } => {
+            context.latest().collect()
+        }
+        _ => Vec::new(),
+    }
 }
 
-/// The name of the node that writes, or once wrote, as this actor in `eventual`.
-pub(super) fn writer_name(cluster: &Cluster, actor: Incarnation) -> String {
-    let Some(layout) = cluster.world.layout() else { return former_writer(cluster, actor) };
-    if let Some(member) = layout.members.values().find(|member| member.incarnation == actor) {
-        return member.name.clone();
-    }
-
-    // Each actor has its own counters, so a further actor of a member gets a number, as in "n1.1".
-    for (id, member) in &layout.members {
-        let actors = further_actors(cluster, *id, member);
-        if let Some(position) = actors.iter().position(|further| *further == actor) {
-            return format!("{}.{}", member.name, position + 1);
-        }
-    }
-    former_writer(cluster, actor)
-}
-
-/// The actors other than its incarnation as which a member's present data folder has written, oldest first.
-///
-/// A node writes as a provisional actor after a start, and as a new actor after it has lost or given away a partition.
-/// The layout lists neither, so they are found in the answers to writes.
-fn further_actors(cluster: &Cluster, id: NodeId, member: &Member) -> Vec<Incarnation> {
-    let mut actors = Vec::new();
-    for record in cluster.world.operations() {
-        let Some((_, Ok(Reply::Eventual(reply)))) = &record.outcome else { continue };
-        let EventualReply::Written { dot, receipt, .. } = reply else { continue };
-
-        // A write from before the member's admission came from an earlier folder of the same node.
-        let is_from_folder = receipt.coordinator == id && receipt.epoch >= member.since;
-        if is_from_folder && dot.actor != member.incarnation && !actors.contains(&dot.actor) {
-            actors.push(dot.actor);
-        }
-    }
-    actors
-}
-
-/// The name for a writer whose data folder is gone, such as "old n1". The layout no longer lists it, so its node
-/// is found in the answers to earlier writes, which name both the actor and the coordinating node.
-fn former_writer(cluster: &Cluster, writer: Incarnation) -> String {
-    for node in cluster.nodes() {
-        // The actors as which this node has written, oldest first.
-        let mut actors = Vec::new();
-        for record in cluster.world.operations() {
-            if let Some((_, Ok(Reply::Eventual(reply)))) = &record.outcome
-                && let EventualReply::Written { dot, receipt, .. } = reply
-                && cluster.world.index_of(receipt.coordinator) == Some(node)
-                && !actors.contains(&dot.actor)
-            {
-                actors.push(dot.actor);
-            }
-        }
-
-        // A node gets a new actor with each new disk.
-        match actors.iter().position(|actor| *actor == writer) {
-            Some(0) => return format!("old {}", name(node)),
-            Some(earlier) => return format!("old {} (disk {})", name(node), earlier + 1),
-            None => {}
-        }
-    }
-
-    // No answer names the actor, so the beginning of its id has to do.
-    let id: String = writer.to_string().chars().take(4).collect();
-    format!("old server {id}")
+fn eventual_write(cluster: &Cluster, Pair { latest, is_pruned }: Pair) -> SeenWrite {
+    SeenWrite { writer: cluster.writer_name(latest.actor), counter: latest.counter, is_pruned }
 }
 
 /// A write in `causal`, with a name for its writer: "n1" for the node's usual actor, "n1." and a number for a temporary
@@ -262,10 +245,10 @@ fn causal_write(cluster: &Cluster, dot: CausalDot) -> SeenWrite {
         Some(node) => format!("{}.{replica}", name(node)),
         None => format!("old replica {}.{}.{replica}", generation.0, span.start),
     };
-    SeenWrite { writer, counter: dot.counter }
+    SeenWrite { writer, counter: dot.counter, is_pruned: false }
 }
 
 /// A strong key has no vector, so its revision takes the only column.
 fn revision(number: u64) -> SeenWrite {
-    SeenWrite { writer: "revision".into(), counter: number }
+    SeenWrite { writer: "revision".into(), counter: number, is_pruned: false }
 }
