@@ -93,6 +93,30 @@ test('a demo of the playground is made, embedded, presented twice and edited', a
   await expect(output(page)).toContainText('kv put tea black');
 });
 
+test('each caption opens the view that its author had open', async ({ page, open }) => {
+  const views = ['Merkle', 'Gossip', 'Versions'];
+  const opens = (view) => expect(page.getByRole('region', { name: view }).getByLabel('Diagram')).toBeVisible();
+
+  await open('#play/ring/5/5eed');
+  for (const view of views) {
+    await button(page, view).click();
+    await addCaption(page, `This is ${view}.`);
+    const frame = await live(page).getAttribute('data-frame');
+    await button(page, 'Play').click();
+    await expect(live(page)).not.toHaveAttribute('data-frame', frame);
+  }
+  await button(page, 'Storage').click();
+
+  await open(await linkOf(page));
+  await opens(views[0]);
+  for (const view of views.slice(1)) {
+    await next(page, `This is ${view}.`);
+    await opens(view);
+  }
+  await button(page, 'Previous').click();
+  await opens(views[1]);
+});
+
 test('no button destroys a demo', async ({ page, open }) => {
   await open(await staleRead(page, open));
   await expect(caption(page).locator('strong')).toHaveText('well');

@@ -53,6 +53,19 @@ test('any two version vectors can be compared', async ({ page, open }) => {
   await expect(diagram(page)).toContainText('phone is before n1');
 });
 
+test('the threshold strikes pairs out of a vector, and its card says what that costs', async ({ page, open }) => {
+  await open('#play/ring/5/2a');
+  await slider(page, 'clock_threshold').press('Home');
+  await expect(page.getByRole('group', { name: 'Longest vector' }).getByRole('deletion')).toHaveCount(4);
+  await expect(page.getByRole('region', { name: 'Vector clocks' })).toContainText('9 → 5 pairs. Costs extra messages.');
+});
+
+test('a pruned counter is struck out, and makes no copy older than its writer', async ({ page, open }) => {
+  await finish(await open('#figure/threshold/1'));
+  await expect(diagram(page).getByRole('deletion')).toHaveCount(3);
+  await expect(diagram(page)).toContainText('have seen the same writes');
+});
+
 test('a memtable becomes a table with a Bloom filter, and only memory is lost with the power', async ({
   page,
   open,

@@ -50,13 +50,18 @@
   const takesCommands = $derived(!isTwin && !figure.game);
 
   const focus = (subject: Omit<Focus, 'view'>) => run.focus(run.view, subject);
-  const focusOnNode = (node: number) => focus({ node });
   const followKey = (typed: string) => figure.runCommands(`show ${keyspace} ${quoted(typed)}`);
+
+  /** The node that the diagram is about. Until the reader chooses both nodes of a comparison, the simulator may. */
+  const shownNode = $derived(diagram.kind === 'merkle' ? diagram.data.nodes[0] : run.viewSubject.node);
+
+  function focusOnNode(node: number) {
+    focus(diagram.kind === 'merkle' ? { node, peer: diagram.data.nodes[1] } : { node });
+  }
 
   /** Chooses the second node of a Merkle comparison, or whose heartbeats are shown. By default, the simulator picks. */
   function focusOnPeer(peer?: number) {
-    const { node } = run.viewSubject;
-    focus(peer === undefined ? { node } : { node, peer });
+    focus(peer === undefined ? { node: shownNode } : { node: shownNode, peer });
   }
 </script>
 
@@ -76,6 +81,7 @@
     {:else if diagram.kind === 'versions'}
       <Versions
         versions={diagram.data}
+        {key}
         {names}
         chosen={run.choices['versions'] ?? []}
         choose={(rows) => figure.choose('versions', rows)} />
@@ -108,7 +114,7 @@
       <Merkle
         trees={diagram.data}
         {names}
-        open={(subject) => focus({ node: run.viewSubject.node, peer: diagram.data.nodes[1], ...subject })} />
+        open={(subject) => focus({ node: shownNode, peer: diagram.data.nodes[1], ...subject })} />
     {:else if diagram.kind === 'leases'}
       <Leases leases={diagram.data} {clients} />
     {:else}
@@ -124,7 +130,7 @@
   {#if !isTwin}
     <div class="controls">
       {#if offersNodes}
-        {@render nodeMenu('Node', [...names.keys()], run.viewSubject.node, focusOnNode)}
+        {@render nodeMenu('Node', [...names.keys()], shownNode, focusOnNode)}
       {/if}
       {#if diagram.kind === 'merkle' && diagram.data.peers.length > 1}
         {@render nodeMenu('Compared with', diagram.data.peers, diagram.data.nodes[1], focusOnPeer)}

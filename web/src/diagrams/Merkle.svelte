@@ -8,8 +8,9 @@
   // `trees.contest` has the version vectors that decide between the two copies of one key.
   import type { Focus, Merkle } from 'kv-wasm';
   import { root } from '../state/address';
+  import { count } from '../state/format';
   import Swatch from './Swatch.svelte';
-  import { compare, counterText } from './vectors';
+  import { compare, counterText, writersWorthShowing } from './vectors';
 
   interface Props {
     trees: Merkle;
@@ -54,6 +55,12 @@
     if (depth === DEPTH.partitions) open({ partition: number });
     else open({ partition: trees.levels[DEPTH.partitions]!.open, bucket: number });
   }
+
+  const shownWriters = $derived(trees.contest ? writersWorthShowing(...trees.contest.vectors) : []);
+  const omission = $derived.by(() => {
+    const omitted = (trees.contest?.writers.length ?? 0) - shownWriters.length;
+    return omitted > 0 ? `, without ${count(omitted, 'equal counter')}` : '';
+  });
 
   /** Which copy of the key in `trees.contest` wins, and why. */
   const verdict = $derived.by(() => {
@@ -120,11 +127,11 @@
         {#if trees.contest}
           {@const { writers, vectors } = trees.contest}
           <div class="vector">
-            {#each writers as writer, place (place)}
+            {#each shownWriters as place (place)}
               {@const counter = vectors[side]![place]!}
               {@const otherCounter = vectors[1 - side]![place]!}
               <span class:behind={counter < otherCounter}>
-                {counter === 0 ? 'no write' : `up to write ${counterText(counter)}`} of {writer}
+                {counter === 0 ? 'no write' : `up to write ${counterText(counter)}`} of {writers[place]}
               </span>
             {/each}
           </div>
@@ -134,7 +141,7 @@
   </div>
   {#if trees.contest}
     <p class="verdict">
-      These are the <a href="{site}order/#vectors">version vectors</a> of “{trees.contest.key}”. {verdict}
+      These are the <a href="{site}order/#vectors">version vectors</a> of “{trees.contest.key}”{omission}. {verdict}
     </p>
   {/if}
   <p>Hashes that differ now: {summary[0]}, and {summary[1]} in partition {trees.levels[0]?.open}.</p>

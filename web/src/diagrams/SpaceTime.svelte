@@ -85,7 +85,7 @@
 {/snippet}
 
 {#if layout.lines.length === 0}
-  <p>Requests and their messages will appear here, from top to bottom.</p>
+  <p>Your requests and their messages will appear here, from top to bottom.</p>
 {:else}
   <svg class="heads" viewBox="0 {-NAMES_HEIGHT} {WIDTH} {NAMES_HEIGHT}" aria-hidden="true">
     {@render namesAboveLanes()}

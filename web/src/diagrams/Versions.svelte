@@ -2,18 +2,21 @@
   // A table of version vectors. Each row is a server's copy of a key, or the context of a client. Each column counts
   // the writes that the row has seen from one server. Two rows are compared, and the reader can choose which.
   import type { Versions } from 'kv-wasm';
+  import LongestVector from './LongestVector.svelte';
   import Swatch from './Swatch.svelte';
   import { compare, counterText, mostTelling } from './vectors';
 
   interface Props {
     versions: Versions;
+    /** The key of the table. */
+    key: string;
     /** The names of the servers. A row with one of these names gets the swatch of that server. */
     names: string[];
     /** The names of the rows that the reader has chosen, the latest last. */
     chosen: string[];
     choose: (rows: string[]) => void;
   }
-  const { versions, names, chosen, choose }: Props = $props();
+  const { versions, key, names, chosen, choose }: Props = $props();
 
   type Row = Versions['rows'][number];
 
@@ -23,7 +26,8 @@
 
   // `writers` are the columns. A strong key has no vector, and so only the column "revision". `threshold` is the most
   // counters that a vector keeps, which applies only to an eventual key.
-  const { writers, rows, threshold } = $derived(versions);
+  const { writers, rows, threshold, longest } = $derived(versions);
+  const hasPruned = $derived(rows.some(({ pruned }) => pruned.includes(true)));
   const highestCounter = $derived(Math.max(0, ...rows.flatMap(({ counters }) => counters)));
   const hasPips = $derived(highestCounter <= PIPS_MAX);
 
@@ -59,10 +63,12 @@
   }
 </script>
 
+{#if longest && threshold}<LongestVector vector={longest} server={names[longest.node] ?? ''} {threshold} />{/if}
 {#if writers.length === 0}
   <p>Each write will be counted here, under the name of the server that handles it.</p>
 {:else}
   <table>
+    {#if longest}<caption>The copies of “{key}”</caption>{/if}
     <thead>
       <tr>
         <th scope="col" rowspan="2">compare</th>
@@ -90,10 +96,10 @@
           <td><span class="chip {row.value.tone}">{row.value.text}</span></td>
           {#each row.counters as counter, writer (writer)}
             {@const otherCounter = other?.counters[writer] ?? counter}
-            {@const pips = hasPips ? counter : 0}
+            {@const pips = hasPips && !row.pruned[writer] ? counter : 0}
             <td>
               <span class="counter" class:ahead={counter > otherCounter}>
-                {counterText(counter)}
+                {#if row.pruned[writer]}<del>{counterText(counter)}</del>{:else}{counterText(counter)}{/if}
                 {#each { length: pips }, write (write)}<i class:only={write >= otherCounter}></i>{/each}
               </span>
             </td>
@@ -106,9 +112,11 @@
     {#if first && second}<b>{first.name} {SIGNS[compare(first.counters, second.counters)]} {second.name}</b>{/if}
     {verdict}
   </p>
-  {#if threshold}<p class="note">
-      Each server numbers its writes. A vector keeps up to {threshold} of these counters.
-    </p>{/if}
+  {#if hasPruned}
+    <p>A counter that is struck out is not in the vector. The server remembers it for all keys together.</p>
+  {:else if threshold && !longest}
+    <p class="note">Each server numbers its writes. A vector keeps up to {threshold} of these counters.</p>
+  {/if}
 {/if}
 
 <style>
@@ -118,6 +126,7 @@
     border-spacing: 0.5em 0.2em;
     text-align: center;
   }
+  caption,
   thead th {
     color: var(--muted);
     font-weight: 400;
@@ -148,6 +157,10 @@
   .compared .counter {
     color: var(--ink);
     font-weight: 700;
+  }
+  del {
+    color: var(--muted);
+    font-weight: 400;
   }
   i {
     width: 0.4em;

@@ -30,6 +30,16 @@ export function mostTelling(vectors: number[][]): Pair {
   return different ?? [0, 1];
 }
 
+/** Up to this many writers fit below a Merkle tree. */
+const WRITERS_MAX = 4;
+
+/** The indexes of the writers to show of two vectors: all of a few, and otherwise those in which they differ. */
+export function writersWorthShowing(first: number[], second: number[]): number[] {
+  const writers = [...first.keys()];
+  if (writers.length <= WRITERS_MAX) return writers;
+  return writers.filter((writer) => first[writer] !== second[writer]);
+}
+
 const DIGITS_MAX = 6;
 
 /** A counter as its cell shows it. After a restart during an outage, counters have 16 digits, and only the last differ. */

@@ -1,4 +1,4 @@
-/** Says in a sentence what the clients of a whole cluster have got lately. */
+/** Says in a sentence what the requests that the page sends to a whole cluster have got, and in which seconds. */
 import type { Overview, Sample } from 'kv-wasm';
 import { percent, unbroken } from '../state/format';
 
@@ -8,18 +8,29 @@ export interface Summary {
   harm: string;
 }
 
-export type Outcomes = Pick<Sample, 'answered' | 'failed' | 'reads' | 'stale'>;
+export type Outcomes = Pick<Sample, 'span_ms' | 'answered' | 'failed' | 'reads' | 'stale'>;
 
+/**
+ * The sentence is in the past tense, because the one before it tells of the present. A cluster that has just recovered
+ * has still failed the requests of the last seconds.
+ */
 export function summaryOf(recent: Outcomes, keyspace: Overview['keyspace'], hasLoad: boolean): Summary {
-  const { answered, failed, reads, stale } = recent;
+  const { span_ms, answered, failed, reads, stale } = recent;
+  if (answered + failed === 0 && !hasLoad) return { text: '', harm: '' };
+
+  const seconds = Math.max(1, Math.round(span_ms / 1_000));
+  const clause = unbroken(`In the last ${seconds} s, ${fateOf(recent)}`);
+
   // `causal` promises no client the latest writes of others.
-  const harm = stale > 0 && keyspace !== 'causal' ? unbroken(`${percent(stale, reads)} of reads are stale.`) : '';
+  if (stale === 0 || keyspace === 'causal') return { text: `${clause}.`, harm: '' };
 
-  if (answered + failed === 0) return { text: hasLoad ? 'No request gets an answer.' : '', harm };
-  if (answered === 0) return { text: 'Every request fails.', harm };
+  const conjunction = failed === 0 ? 'but' : 'and';
+  return { text: `${clause}, ${conjunction}`, harm: unbroken(`${percent(stale, reads)} of reads were stale.`) };
+}
 
-  if (failed === 0) return { text: harm ? 'Every request succeeds, but' : 'Every request succeeds.', harm };
-
-  const failures = unbroken(`${percent(failed, answered + failed)} of requests fail`);
-  return { text: harm ? `${failures}, and` : `${failures}.`, harm };
+function fateOf({ answered, failed }: Outcomes): string {
+  if (answered + failed === 0) return 'none of this page’s requests was answered';
+  if (answered === 0) return 'all of this page’s requests failed';
+  if (failed === 0) return 'all of this page’s requests succeeded';
+  return `${percent(failed, answered + failed)} of this page’s requests failed`;
 }
