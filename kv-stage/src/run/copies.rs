@@ -203,7 +203,7 @@ impl Cluster {
         self.indices(&ids)
     }
 
-    /// Whether `causal` is shown, and no shard has this node. A member that joins after the shards were chosen is in none.
+    /// Whether `causal` is shown, and no shard has this node. That is so if it has joined after the shards were chosen.
     pub(crate) fn is_outside_shards(&self, id: NodeId) -> bool {
         let Some(layout) = self.layout() else { return false };
         self.setup.keyspace == Keyspace::Causal

@@ -4,8 +4,8 @@
 //! has survived, so the node is restarted in a clone of the cluster. That is slow, so it happens only when somebody
 //! asks for the values, and the result is cached.
 //!
-//! A Raft replica that restarts has forgotten how much of its log is committed, and has yet to apply those entries again.
-//! They are on its disk all the same, and no mere proposals. So what it had applied is noted before the crash, too.
+//! A Raft replica that restarts has forgotten how much of its log is committed, and must apply those entries again.
+//! They are on its disk all the same, and are not mere proposals. So what it had applied is noted before the crash.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
