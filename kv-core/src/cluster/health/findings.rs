@@ -437,7 +437,10 @@ fn failing_requests(observed: &Observations<'_>) -> Option<Finding> {
 
     Some(Finding {
         problem: Problem::RequestsFail,
-        summary: format!("Requests fail at {}.", observed.names(&members)),
+        summary: format!(
+            "Some of the latest requests at {} have failed.",
+            observed.names(&members)
+        ),
         consequence: "Clients must repeat them.".into(),
         advice: "Look at the recorded errors. Check for overload and slow links.".into(),
         evidence,

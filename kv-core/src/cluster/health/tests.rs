@@ -148,7 +148,10 @@ fn bad_vitals_are_reported_although_all_quorums_exist() {
     let disk = Vitals { disk_bytes: 1_000 << 20, disk_free_bytes: 99 << 20, ..Vitals::default() };
     assert!(with(disk).starts_with("The disk of a is nearly full."));
     let failing = Vitals { requests_per_minute: 200, failures_per_minute: 2, ..Vitals::default() };
-    assert_eq!(with(failing.clone()), "Requests fail at a. Every key still has a quorum.");
+    assert_eq!(
+        with(failing.clone()),
+        "Some of the latest requests at a have failed. Every key still has a quorum."
+    );
     assert_eq!(
         with(Vitals { sync_p99_us: Some(300_000), ..failing }),
         "The disk of a is slow. Some requests fail."
