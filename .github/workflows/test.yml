@@ -48,6 +48,10 @@ jobs:
         run: echo "KV_CHROMIUM=/Applications/Google Chrome.app/Contents/MacOS/Google Chrome" >>"$GITHUB_ENV"
       - run: brew install prometheus
         if: runner.os == 'macOS' && matrix.part == 'nodes'
+      - run: sudo apt-get install -qq -y --no-install-recommends libreoffice-calc-nogui
+        if: runner.os == 'Linux' && (matrix.part == 'browser' || github.event_name == 'schedule')
+      - run: brew install --cask libreoffice
+        if: runner.os == 'macOS' && matrix.part == 'browser'
       - run: .ci/run
         if: matrix.part == 'quick'
       - run: cargo xtask test --full ${{ matrix.part }}

@@ -30,7 +30,7 @@ for (const challenge of CHALLENGES) {
 test('a click is a move, which survives a reload and can be undone @quick', async ({ page, open }) => {
   await open('#challenge/stale-read');
   await figure(page, 'n2').click();
-  await expect(page).toHaveURL(/#solution=/);
+  await shows(page, 'n2', 'crashed');
   await page.reload();
   await shows(page, 'n2', 'crashed');
   expect(await seriousFindings(page)).toEqual([]);
@@ -48,7 +48,6 @@ test('undo moves the sliders back, and the moves outlast a visit to another chal
   for (const move of ['set replicas 5', 'set read_quorum 3', 'set write_quorum 3']) await make(page, move);
   await button(page, 'Undo').click();
   await expect(quorum).toHaveAttribute('aria-valuetext', '2');
-  await expect(page).toHaveURL(await linkOf(page));
   await page.evaluate(() => (location.hash = '#challenge/stale-read'));
   await expect(goal(page)).toContainText('0 moves');
   await page.goBack();

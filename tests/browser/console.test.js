@@ -83,7 +83,7 @@ test('the switch keeps the simulated run and the theme', async ({ page, machine 
   await page.goto(`${await machine.play()}#play`);
   await button(page, 'Theme').click();
   await figure(page, 'n4').click();
-  await expect(page).toHaveURL(/#figure\/own/);
+  await shows(page, 'n4', 'crashed');
 
   await page.getByRole('link', { name: 'Real nodes' }).click();
   await finds(page, 'healthy');

@@ -133,7 +133,7 @@ test('no button destroys a demo', async ({ page, open }) => {
     () => slider(page, 'read_quorum').press('End'),
     async () => {
       await slider(page, 'write_quorum').press('End');
-      await expect.poll(() => demoOf(page.url()).recording.pins).toEqual([['write_quorum', 3]]);
+      await expect(sentence(page)).toContainText('W = 3');
       await page.reload();
       await expect(sentence(page)).toContainText('W = 3');
     },
@@ -192,12 +192,11 @@ test('Start over keeps the moves of a plain link, and undoes one’s own after a
   await open(ONE_KEY);
   await figure(page, 'n1').click();
   const link = await linkOf(page);
-  await expect(page).toHaveURL(/#figure/);
   await page.reload();
   await shows(page, 'n1', 'crashed');
   await button(page, 'Start over').click();
   await shows(page, 'n1', 'Crash');
-  await expect.poll(() => demoOf(page.url()).recording.inputs).toEqual([]);
+  expect(demoOf(await linkOf(page)).recording.inputs).toEqual([]);
 
   await open(link);
   await shows(page, 'n1', 'crashed');

@@ -21,7 +21,6 @@ test('a link that cannot be opened says why, and Back returns to the run', async
   await open(ONE_KEY);
   await figure(page, 'n1').click();
   const forge = await forger(page);
-  await expect(page).toHaveURL(/#figure/);
   for (const [fragment, message] of [
     [forge().slice(0, -12), 'damaged or incomplete'],
     ['#run=AAAA', /damaged|cannot be read/],
@@ -55,7 +54,6 @@ test('a damaged link says so, and opens its figure at the start @quick', async (
 test('a link that would take hours to open can be cancelled', async ({ page, open }) => {
   await open(ONE_KEY);
   await figure(page, 'n1').click();
-  await expect(page).toHaveURL(/#figure/);
   await visit(page, (await forger(page))({}, { length: 5_000_000 }));
   await expect(page.getByRole('progressbar')).toBeVisible();
   await button(page, '← Back').click();

@@ -96,9 +96,9 @@ test('a slider gets an answer, and traffic and its charts come only on request',
   await expect(page.getByLabel('Requests that succeed')).toHaveText('100 %');
 });
 
-test('a reload and an example keep the run @quick', async ({ page }) => {
+test('a reload and an example keep the run', async ({ page }) => {
   await figure(page, 'n5').click();
-  await expect(page).toHaveURL(/#figure/);
+  await shows(page, 'n5', 'crashed');
   await page.reload();
   await find(page, 'read quorum');
   await page.getByRole('link', { name: 'Example of R', exact: true }).click();

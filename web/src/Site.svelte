@@ -1,20 +1,26 @@
 <script lang="ts">
   // The router of the site. The book's text is static HTML, and this component covers it with whatever the fragment of
-  // the address names: a figure (a simulated cluster) on the full screen, or a teacher's tool. It also saves the
-  // reader's changes in the address, and handles the keys and messages with which a presenter steps on.
+  // the address names: a figure (a simulated cluster) on the full screen, or a teacher's tool. It also says what
+  // the keys do there, and takes the messages with which slides step on.
   //
-  // Each entry of the browser's history has three flags: `isPushed` if it was opened from this page, `isOwn` if this
-  // page has written its run into the address, and `isDemo` if it shows a recorded run.
+  // Each entry of the browser's history has `isPushed` if it was opened from this page, `isDemo` if it shows a recorded
+  // run, and in `work` the id of what the visitor has made of it.
   import { tick } from 'svelte';
   import type { InlineFigures } from './book/live-figures.svelte';
   import { ReadingPlace } from './book/reading-place';
-  import Grader from './challenges/Grader.svelte';
+  import Grader, { type GradingList } from './challenges/Grader.svelte';
   import FigureView from './figure/Figure.svelte';
   import type { Figure } from './figure/state.svelte';
   import { open } from './figure/open';
+  import { saveAllFigures } from './figure/saver';
   import { walk } from './figure/walk';
+  import { routeKey } from './input/keys';
   import Editor from './lessons/Editor.svelte';
   import { OpenTabs } from './playground/open-tabs';
+  import { SavedForm } from './saved/form.svelte';
+  import { Keeper } from './saved/keeper.svelte';
+  import SaveProblem from './saved/SaveProblem.svelte';
+  import { savedWork } from './saved/store.svelte';
   import { currentFragment, hasBook, parseAddress, parseMode, root, type Address } from './state/address';
   import { entryNamed, redirectFor, sectionOf, textOf } from './state/course';
   import { messageOf } from './state/format';
@@ -23,16 +29,17 @@
   /** The figures within the text. */
   const { inlineFigures }: { inlineFigures: InlineFigures } = $props();
 
-  /** The editor or the grading page, with the script that it opens. */
+  /** The editor or the grading page. */
   interface TeacherTool {
-    kind: 'write' | 'grade';
-    text: Promise<string>;
+    keeper: Keeper;
+    /** The fields of the one that it is. */
+    opening: Promise<{ draft: SavedForm<{ source: string }> } | { list: SavedForm<GradingList> }>;
   }
 
-  /** How long after a change the run is saved in the address. Browsers limit how often an address may change. */
-  const SAVE_DELAY_MS = 400;
   /** `page` for the ordinary site. With `?embed`, the page shows one figure within another page, such as slides. */
   const mode = parseMode(location.search);
+  /** Whether a figure covers the book. Otherwise, it is all that the page has. */
+  const isInDialog = mode !== 'embed' && hasBook();
   const pageTitle = document.title;
 
   let figure = $state.raw<Figure | null>(null);
@@ -41,6 +48,17 @@
   let isBlack = $state(false);
   const tabs = new OpenTabs();
   const readingPlace = new ReadingPlace();
+  const keeper = $derived(teacherTool?.keeper ?? figure?.saver.keeper);
+  let shownFragment = '';
+
+  // With the storage open, the first change is safe from a reload at once.
+  void savedWork.load();
+
+  /** Whether the figure is a slide or a demo, and not something to work in. */
+  const isPresented = $derived.by(() => {
+    if (figure === null || figure.game) return false;
+    return mode === 'embed' || !figure.isInPlayground || figure.captions.length > 0;
+  });
 
   /** Shows what the current address names. `isPushed` is whether Back stays on this page. */
   function showCurrentAddress({ isPushed }: { isPushed: boolean }) {
@@ -55,11 +73,14 @@
     if (history.state === null) history.replaceState({ isPushed }, '');
 
     const previous = figure;
-    openScreenFor(address, previous);
+    previous?.saver.saveWithPicture();
+    shownFragment = location.hash;
+    isBlack = false;
+    openScreenFor(address, currentFragment() || defaultFragment);
 
     // Workers that nobody can return to are stopped.
+    if (previous && !isInUse(previous)) void previous.close();
     if (address.kind !== 'play') tabs.close();
-    if (previous && !isInUse(previous)) previous.run.close();
 
     const showsText = address.kind === 'text';
     inlineFigures.setCovered(!showsText);
@@ -73,8 +94,16 @@
   }
   showCurrentAddress({ isPushed: false });
 
+  /** Two pieces of work may have the same address, and a step between them sends no `hashchange`. */
+  function onpopstate() {
+    const savedId = history.state?.work;
+    const isOtherWork = savedId ? !keeper?.keeps(savedId) : history.state !== null && Boolean(keeper?.id);
+    if (location.hash === shownFragment && isOtherWork) showCurrentAddress({ isPushed: true });
+  }
+
   /** Sets `figure` or `teacherTool` to what an address names. For the text, neither is set. */
-  function openScreenFor(address: Address, previous: Figure | null) {
+  function openScreenFor(address: Address, fragment: string) {
+    const savedId: string | null = history.state?.work ?? null;
     teacherTool = null;
     figure = null;
 
@@ -83,23 +112,30 @@
         break;
       case 'write':
       case 'grade':
-        teacherTool = { kind: address.kind, text: scriptForTool(address.kind, address.packed) };
+        teacherTool = openTool(address, new Keeper(fragment, savedId));
         break;
       case 'figure':
-        figure = inlineFigures.enlarge(address) ?? open(address);
+        figure = inlineFigures.enlarge(address, fragment, savedId) ?? open(address, new Keeper(fragment, savedId));
         break;
       case 'play':
-        figure = tabs.turnTo(address, previous);
+        figure = tabs.turnTo(address, fragment, savedId);
         break;
       default:
-        figure = open(address);
+        figure = open(address, new Keeper(fragment, savedId));
     }
   }
 
-  /** The script in the address. Without one, the editor opens an example, and the grading page is empty. */
-  function scriptForTool(kind: TeacherTool['kind'], packed: string): Promise<string> {
-    if (packed) return unpack(packed);
-    return kind === 'write' ? textOf(entryNamed('timeout')) : Promise.resolve('');
+  /** Without a script in the address, the editor opens an example, and the grading page is empty. */
+  function openTool({ kind, packed }: Address & { kind: 'write' | 'grade' }, keeper: Keeper): TeacherTool {
+    async function openDraft() {
+      const source = await (packed ? unpack(packed) : textOf(entryNamed('timeout')));
+      return { draft: await SavedForm.open(keeper, { source }) };
+    }
+    async function openList() {
+      const ownChallenges = packed ? await unpack(packed) : '';
+      return { list: await SavedForm.open<GradingList>(keeper, { links: '', ownChallenges, needsVariants: true }) };
+    }
+    return { keeper, opening: kind === 'write' ? openDraft() : openList() };
   }
 
   function isInUse(candidate: Figure): boolean {
@@ -127,25 +163,14 @@
     if (history.state?.isPushed) return history.back();
 
     const section = root() + (sectionOf(figure?.entry) ?? '#');
-    // A recorded run stays in the history, so that Back returns to it.
-    if (figure?.isRecorded) location.assign(section);
+    // A recorded run and the visitor's work stay in the history, so that Back returns to them.
+    if (figure?.isRecorded || keeper?.id) location.assign(section);
     else location.replace(section);
   }
 
-  // The address keeps the run, so that neither a reload nor Back loses it.
+  // A reload or Back then continues this work, and no other with the same address.
   $effect(() => {
-    const shown = figure;
-    if (!shown?.changes || mode === 'embed') return;
-    if (shown.run.isWorking || shown.run.failure) return;
-
-    const addressAtChange = location.href;
-    const timer = setTimeout(async () => {
-      const fragment = await shown.fragment().catch(() => null);
-      if (fragment && location.href === addressAtChange) {
-        history.replaceState({ ...history.state, isOwn: true }, '', fragment);
-      }
-    }, SAVE_DELAY_MS);
-    return () => clearTimeout(timer);
+    if (keeper?.id) history.replaceState({ ...history.state, work: keeper.id }, '');
   });
 
   // `turnTo` in `address.ts` reads this flag, and then opens other addresses after the recorded run, not in its place.
@@ -160,17 +185,18 @@
   });
 
   function onkeydown(event: KeyboardEvent) {
-    const { key, altKey, ctrlKey, metaKey } = event;
-    const isInField = (event.target as Element).matches('input:not([role=switch]), select');
-    // A presenter's remote sends PageUp and PageDown, which must work wherever the focus is.
-    const isTyping = isInField && !key.startsWith('Page');
-    if (!figure || altKey || ctrlKey || metaKey || isTyping) return;
+    // Any key brings a black screen back, and does nothing else.
+    if (isBlack) {
+      isBlack = false;
+      return event.preventDefault();
+    }
 
-    if (key === 'ArrowRight' || key === 'PageDown') walk(figure, 1);
-    else if (key === 'ArrowLeft' || key === 'PageUp') walk(figure, -1);
-    else if (key === 'b' || key === '.') isBlack = !isBlack;
-    else return;
-    event.preventDefault();
+    const shown = figure;
+    if (shown === null) return routeKey(event);
+
+    const presenter = { walk: (direction: 1 | -1) => walk(shown, direction), blackOut: () => (isBlack = isInDialog) };
+    const isEnlargedFigure = isInDialog && !shown.isInPlayground && !shown.game;
+    routeKey(event, { presenter: isPresented ? presenter : undefined, leave: isEnlargedFigure ? close : undefined });
   }
 
   /** The slides around an embedded figure can drive it. */
@@ -188,28 +214,29 @@
     }
   }
 
-  /** Escape would close the dialog. That is prevented for a whole cluster, as in the tabs of the playground. */
-  function ignoreEscape(event: KeyboardEvent) {
-    if (event.key === 'Escape' && figure?.isWholeCluster) event.preventDefault();
-  }
-
   function showModal(dialog: HTMLDialogElement) {
     dialog.showModal();
     dialog.focus();
   }
 </script>
 
-<svelte:window onhashchange={() => showCurrentAddress({ isPushed: true })} {onkeydown} {onmessage} />
+<svelte:window
+  onhashchange={() => showCurrentAddress({ isPushed: true })}
+  {onpopstate}
+  {onkeydown}
+  {onmessage}
+  onpagehide={saveAllFigures} />
+<svelte:document onvisibilitychange={saveAllFigures} />
 
 {#if teacherTool}
   {#key teacherTool}
     <div class="desk">
-      {#await teacherTool.text then script}
-        {#if teacherTool.kind === 'write'}<Editor {script} />{:else}<Grader {script} />{/if}
+      {#await teacherTool.opening then tool}
+        {#if 'draft' in tool}<Editor draft={tool.draft} />{:else}<Grader list={tool.list} />{/if}
       {:catch error}<p role="alert">{messageOf(error)}</p>{/await}
     </div>
   {/key}
-{:else if figure && (mode === 'embed' || !hasBook())}
+{:else if figure && !isInDialog}
   {#key figure}<FigureView {figure} size={mode === 'embed' ? mode : 'full'} />{/key}
 {:else if figure}
   <dialog
@@ -217,11 +244,14 @@
     aria-label={figure.isInPlayground ? 'Playground' : 'Figure'}
     tabindex="-1"
     onclose={close}
-    onkeydown={ignoreEscape}
+    onpointerup={() => (isBlack = false)}
     {@attach showModal}>
     {#each [figure] as shown (shown)}<FigureView figure={shown} size="full" {close} />{/each}
+    <SaveProblem />
   </dialog>
 {/if}
+<!-- Whatever is outside an open dialog is covered by it. -->
+{#if !(figure && isInDialog)}<SaveProblem />{/if}
 
 <style>
   dialog {

@@ -5,6 +5,8 @@ import './book/header.css';
 import './book/book.css';
 import { InlineFigures } from './book/live-figures.svelte';
 import Search from './book/Search.svelte';
+import { catchLostFocus } from './input/focus';
+import { ignoreRepeatedPresses, TOGGLES } from './input/repeated-presses';
 import { keepOffline } from './offline';
 import Site from './Site.svelte';
 import { parseAddress, root } from './state/address';
@@ -14,6 +16,8 @@ import { adoptTheme, switchTheme } from './state/theme';
 const MISSING_NAME_MAX = 60;
 
 adoptTheme();
+catchLostFocus();
+ignoreRepeatedPresses((control) => !control.matches(TOGGLES));
 
 const isManual = document.querySelector('.manual') !== null;
 

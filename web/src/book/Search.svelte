@@ -75,7 +75,10 @@
 
   /** Escape closes the results, and the arrow keys move through the field and the results. */
   function onkeydown(event: KeyboardEvent) {
-    if (event.key === 'Escape') query = '';
+    if (event.key === 'Escape' && query) {
+      event.preventDefault();
+      query = '';
+    }
     if (event.key !== 'ArrowDown' && event.key !== 'ArrowUp') return;
 
     event.preventDefault();

@@ -11,6 +11,7 @@ import { flushSync, mount, unmount } from 'svelte';
 import FigureView from '../figure/Figure.svelte';
 import type { Figure } from '../figure/state.svelte';
 import { open, openWithFirstScene } from '../figure/open';
+import { Keeper } from '../saved/keeper.svelte';
 import { figureAddress, parseAddress, type RunAddress } from '../state/address';
 
 /** How many figures that are out of view keep their workers. */
@@ -28,11 +29,14 @@ class Slot {
   figure = $state.raw<Figure | null>(null);
   /** Whether another screen, such as an enlarged figure, covers the text. */
   isCovered = $state(false);
-  /** The address fragment that opens the figure as the reader has left it. */
-  private fragment: string;
+  /** The address fragment of the figure. */
+  private readonly fragment: string;
+  /** The id of the reader's saved work in the figure. The browser's history keeps it for a reload. */
+  private savedId: string | null;
 
   constructor(readonly container: HTMLElement) {
     this.fragment = container.dataset['figure']!;
+    this.savedId = history.state?.figures?.[this.fragment] ?? null;
 
     // The live figure is mounted once it has something to show, and is removed while the text is covered.
     const isReady = $derived(!this.isCovered && Boolean(this.figure?.run.scene ?? this.figure?.run.failure));
@@ -46,6 +50,14 @@ class Slot {
         queueMicrotask(() => this.adoptEarlyInput(focused));
         return () => void unmount(view);
       });
+
+      $effect(() => {
+        this.savedId = this.figure?.saver.keeper.id ?? this.savedId;
+        if (this.savedId === null || this.isCovered) return;
+
+        const figures = { ...history.state?.figures, [this.fragment]: this.savedId };
+        history.replaceState({ ...history.state, figures }, '');
+      });
     });
   }
 
@@ -55,32 +67,25 @@ class Slot {
 
     const address = parseAddress(this.fragment) as RunAddress & { kind: 'figure' };
     // The first figure of a page has its first scene embedded as JSON, so it can be drawn before the core has loaded.
-    // That scene is used only once, and not if the address carries a changed run (`packed`).
+    // That scene is used only once, and not if the reader has changed the run.
     const opening = this.container.querySelector(':scope > script');
     opening?.remove();
-    const canDrawAtOnce = opening && !address.packed;
+    const canDrawAtOnce = opening && this.savedId === null;
 
+    const keeper = new Keeper(this.fragment, this.savedId);
     const figure = canDrawAtOnce
-      ? openWithFirstScene(address, JSON.parse(opening.textContent))
-      : open(address, { isOwn: true });
+      ? openWithFirstScene(address, JSON.parse(opening.textContent), keeper)
+      : open(address, keeper);
     this.figure = figure;
     return figure;
   }
 
-  /** Closes the live figure, and remembers what the reader has changed in it. */
+  /** Closes the live figure. What the reader has changed in it is saved. */
   async sleep(): Promise<void> {
     const { figure } = this;
     this.figure = null;
-
-    if (figure?.changes) {
-      try {
-        this.fragment = await figure.fragment();
-      } catch {
-        // The figure will open without the latest changes.
-      }
-    }
-    // Stop the worker only now, because `figure.fragment()` needs it.
-    figure?.run.close();
+    await figure?.close();
+    this.savedId = figure?.saver.keeper.id ?? this.savedId;
   }
 
   /** Gives the live figure the focus, clicks and inputs that the reader has given to the still one. */
@@ -152,18 +157,19 @@ export class InlineFigures {
   }
 
   /**
-   * Wakes and returns the figure that an address names, if this page has it. If the address carries a shared run, that
-   * run replaces the figure's own.
+   * Wakes and returns the figure that an address names, if this page has it. A shared run in the address, or the saved
+   * work with the id `savedId`, replaces the figure's own run.
    */
-  enlarge(address: RunAddress & { kind: 'figure' }): Figure | undefined {
+  enlarge(address: RunAddress & { kind: 'figure' }, fragment: string, savedId: string | null): Figure | undefined {
     const slot = this.slots.find(
       ({ container }) => container.dataset['figure'] === figureAddress(address.name, address.step),
     );
     if (!slot) return undefined;
 
-    if (address.build || address.packed) {
-      slot.figure?.run.close();
-      slot.figure = open(address);
+    const isOtherRun = savedId ? !slot.figure?.saver.keeper.keeps(savedId) : address.build || address.packed;
+    if (isOtherRun) {
+      void slot.figure?.close();
+      slot.figure = open(address, new Keeper(fragment, savedId));
     }
     return this.wake(slot);
   }

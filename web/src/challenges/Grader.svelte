@@ -1,8 +1,22 @@
+<script lang="ts" module>
+  /** What the teacher enters. */
+  export type GradingList = {
+    /** The names and links that the teacher has pasted. */
+    links: string;
+    /** The texts of the challenges that the teacher has written. */
+    ownChallenges: string;
+    /** Each student's name selects a variant of a challenge. If this is set, a link must solve that very variant. */
+    needsVariants: boolean;
+  };
+</script>
+
 <script lang="ts">
   // The page on which a teacher grades homework. Students solve challenges, which are puzzles on a simulated cluster,
   // and hand in links that contain their moves. The teacher pastes the links here, and `Grading` plays each one again.
   // The result is a table of students by challenges. Nothing leaves the browser.
   import { untrack } from 'svelte';
+  import type { SavedForm } from '../saved/form.svelte';
+  import FormHeader from '../saved/FormHeader.svelte';
   import { CHALLENGES, textOf } from '../state/course';
   import { download } from '../state/export-files';
   import { count, messageOf } from '../state/format';
@@ -12,15 +26,17 @@
   import SetHomework from './SetHomework.svelte';
   import { submissions, type Submission } from './submissions';
 
-  const { script }: { script: string } = $props();
+  const { list }: { list: SavedForm<GradingList> } = $props();
+  const { links, ownChallenges, needsVariants } = $derived(list.values);
 
-  /** The list that the teacher has pasted. */
-  let links = $state('');
-  /** The texts of the challenges that the teacher has written. `script` gives only their initial value. */
-  let ownChallenges = $state(untrack(() => script));
-  /** Each student's name selects a variant of a challenge. If this is set, a link must solve that very variant. */
-  let needsVariants = $state(true);
-  /** What the teacher enters waits for the button Grade. A list that gets here in any other way is graded at once. */
+  // The page has one list for as long as it lives.
+  untrack(() => list).saveChanges(() => ({
+    kind: 'grades',
+    title: 'Solutions to grade',
+    detail: count(links.split('\n').filter((line) => line.trim()).length, 'line'),
+  }));
+
+  /** What the teacher enters waits for the button Grade. A saved list is graded at once. */
   let isEditing = $state(false);
   let graded = $state.raw<Graded[]>([]);
   let error = $state('');
@@ -42,7 +58,7 @@
     };
   });
 
-  async function gradeAll(list: Submission[], teacherText: string, onlyVariants: boolean, stopped: AbortSignal) {
+  async function gradeAll(all: Submission[], teacherText: string, onlyVariants: boolean, stopped: AbortSignal) {
     error = '';
     try {
       const builtIn = await Promise.all(CHALLENGES.map(textOf));
@@ -52,7 +68,7 @@
       stopped.addEventListener('abort', () => grading.close());
       await grading.checkTexts();
 
-      for (const submission of list) {
+      for (const submission of all) {
         const next = await grading.grade(submission);
         if (stopped.aborted) return;
         graded = [...graded, next];
@@ -87,20 +103,21 @@
 </script>
 
 <main>
-  <h1>Set and grade homework</h1>
+  <FormHeader form={list}>Set and grade homework</FormHeader>
   <SetHomework />
   <h2>Grade solutions</h2>
   <p>The moves in each link are played in your copy of its challenge. Nothing leaves this browser.</p>
   <label>
     Links for any challenges, one on each line, with the student’s name or code before it
-    <textarea class="script links" rows="5" spellcheck="false" bind:value={links} oninput={edit}></textarea>
+    <textarea class="script links" rows="5" spellcheck="false" bind:value={list.values.links} oninput={edit}></textarea>
   </label>
   <label>
     Your own challenges, if you have set any, one after the other
-    <textarea class="script" rows="2" spellcheck="false" bind:value={ownChallenges} oninput={edit}></textarea>
+    <textarea class="script" rows="2" spellcheck="false" bind:value={list.values.ownChallenges} oninput={edit}
+    ></textarea>
   </label>
   <label class="option">
-    <input type="checkbox" bind:checked={needsVariants} onchange={edit} /> Accept only each student’s own variant
+    <input type="checkbox" bind:checked={list.values.needsVariants} onchange={edit} /> Accept only each student’s own variant
   </label>
   <div class="actions">
     <button class="main" disabled={!links.trim()} onclick={grade}>Grade</button>

@@ -1,33 +1,43 @@
 <script lang="ts">
   // Asks a student for the name that chooses their variant of a challenge, and then shows it.
   import { openChallengeAs } from '../figure/open';
+  import { layer } from '../input/layers';
   import { isHomework } from '../state/address';
   import type { Figure } from '../figure/state.svelte';
   import { STUDENT_MAX } from './solution';
 
   const { figure, student }: { figure: Figure; student: string } = $props();
   let name = $state('');
-  /** A solution without a name would not count, so the dialog stays until there is one. */
+  /** Whether another student has taken the place of the one whose variant is shown. */
+  let isNameWanted = $state(false);
   let hasName = false;
 
   function start() {
     hasName = true;
-    openChallengeAs(figure, name.trim());
+    isNameWanted = false;
+    void openChallengeAs(figure, name.trim());
   }
 
-  function reopenUnlessNamed(dialog: HTMLDialogElement) {
-    if (!hasName) dialog.showModal();
+  /** A solution without a name would not count, so the dialog stays until there is one. */
+  function closeIfNamed(dialog: HTMLDialogElement) {
+    if (student) isNameWanted = false;
+    else if (!hasName) dialog.showModal();
   }
 </script>
 
 {#if student}
-  <p>This is the variant for <b>{student}</b>. When it is over, Hand in gives a link for your teacher.</p>
-{:else if isHomework()}
+  <p>
+    This is the variant for <b>{student}</b>. When it is over, Hand in gives a link for your teacher.
+    <button class="link" onclick={() => (isNameWanted = true)}>Give another name</button>
+  </p>
+{/if}
+{#if student ? isNameWanted : isHomework()}
   <dialog
     class="modal"
     aria-labelledby="homework"
-    onclose={({ currentTarget }) => reopenUnlessNamed(currentTarget)}
-    oncancel={(event) => event.preventDefault()}
+    onclose={({ currentTarget }) => closeIfNamed(currentTarget)}
+    oncancel={(event) => student || event.preventDefault()}
+    {@attach layer(() => (isNameWanted = false))}
     {@attach (dialog) => dialog.showModal()}>
     <h2 id="homework">Homework</h2>
     <p>You get your own variant of this challenge. Your solution counts only for the name that you enter here.</p>

@@ -13,7 +13,7 @@ import type { Simulated } from '../source/simulated';
 import { Crashed } from '../source/source';
 import { messageOf } from '../state/format';
 import type { Playback } from '../figure/playback.svelte';
-import { hintsRead, rememberHints, type Submitted } from './solution';
+import type { Submitted } from './solution';
 
 /** Moves are shown faster than the steps of a lesson, because the player knows what to expect. */
 const SPEED = 2;
@@ -41,7 +41,7 @@ export class Game {
     private readonly listener: Listener,
   ) {
     this.board = $state.raw(board);
-    this.hintsShown = $state(Math.max(initialSolution.hints, hintsRead(initialSolution)));
+    this.hintsShown = $state(initialSolution.hints);
   }
 
   /** The moves so far. During a replay against the correct core, the solution that is being replayed. */
@@ -67,7 +67,6 @@ export class Game {
 
   askForHint(): void {
     this.hintsShown = Math.min(this.hintsShown + 1, this.board.hints.length);
-    rememberHints(this.solution);
     this.listener.changed(this);
   }
 

@@ -61,25 +61,3 @@ function clampHintCount(hints: number): number {
 }
 
 export const titleOf = (source: string) => /^\s*title\s+(.*\S)/m.exec(source)?.[1] ?? '';
-
-const hintsKey = ({ student, source }: Submitted) => `kv-hints ${student.toLowerCase()} ${titleOf(source)}`;
-
-/** How many hints of this homework the student has read before, in this browser. */
-export function hintsRead(solution: Submitted): number {
-  if (!solution.student) return 0;
-
-  try {
-    return Number(localStorage.getItem(hintsKey(solution))) || 0;
-  } catch {
-    // The browser may forbid storage.
-    return 0;
-  }
-}
-
-export function rememberHints(solution: Submitted): void {
-  try {
-    if (solution.student) localStorage.setItem(hintsKey(solution), String(solution.hints));
-  } catch {
-    // Without storage, only the link remembers them.
-  }
-}

@@ -1,7 +1,7 @@
 <script lang="ts">
   // A modal dialog that is open for as long as it exists.
   import type { Snippet } from 'svelte';
-  import { layer } from './layers';
+  import { layer } from '../input/layers';
 
   interface Props {
     title: string;

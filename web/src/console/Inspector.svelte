@@ -6,7 +6,7 @@
   import type { Cluster } from './cluster.svelte';
   import Command from './Command.svelte';
   import { duration } from './format';
-  import { layer } from './layers';
+  import { layer } from '../input/layers';
   import type { Change } from './MemberChange.svelte';
   import type { Moment } from './recording';
 

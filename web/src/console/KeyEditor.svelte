@@ -8,7 +8,7 @@
   import { brief, preview } from './format';
   import type { KeyEdit } from './key-edit.svelte';
   import KeyConflict from './KeyConflict.svelte';
-  import { layer } from './layers';
+  import { layer } from '../input/layers';
   import { describeLifetime } from './lifetime';
 
   interface Props {

@@ -85,6 +85,7 @@
   recent={sampleAtCursor}
   acts={axisLabels}
   {span}
+  clock="wall"
   position={cursorFrame}
   positionText={timeOf(shown.at_ms)}
   length={span.to}

@@ -4,7 +4,7 @@
   import Verdict from '../health/Verdict.svelte';
   import AttemptError from './AttemptError.svelte';
   import Command from './Command.svelte';
-  import { layer } from './layers';
+  import { layer } from '../input/layers';
   import { describe, typedValue, type Proposal, type Settings } from './settings.svelte';
 
   const { settings, proposal }: { settings: Settings; proposal: Proposal } = $props();

@@ -3,11 +3,11 @@ import { mount } from 'svelte';
 import '../page.css';
 import '../book/header.css';
 import './console.css';
+import { catchLostFocus } from '../input/focus';
+import { routeKey } from '../input/keys';
+import { ignoreRepeatedPresses } from '../input/repeated-presses';
 import { adoptTheme } from '../state/theme';
 import Console from './Console.svelte';
-import { closeOnEscape } from './layers';
-import { catchLostFocus } from './lost-focus';
-import { ignoreRepeatedPresses } from './repeated-presses';
 
 try {
   document.documentElement.dataset['theme'] = localStorage.getItem('kv-theme') ?? '';
@@ -16,7 +16,8 @@ try {
 }
 adoptTheme();
 
-addEventListener('keydown', closeOnEscape);
-ignoreRepeatedPresses();
+addEventListener('keydown', (event) => routeKey(event));
+// Nearly every button here changes a real cluster.
+ignoreRepeatedPresses((control) => control.matches('input, textarea, [aria-label="Add a server"]'));
 catchLostFocus();
 mount(Console, { target: document.body });

@@ -3,7 +3,7 @@
   // The panel adds a caption to the current frame, and lists the others, to change or remove them.
   // `validCaptions` are the captions before the reader's first change to the run. Later captions were written for the
   // unchanged run, and may no longer be true.
-  import type { Caption } from 'kv-wasm';
+  import type { Caption, CaptionView } from 'kv-wasm';
   import { FRAMES_PER_SECOND } from '../source/source';
   import { CAPTION_MAX, TITLE_MAX } from '../state/demo';
   import Panel from './Panel.svelte';
@@ -12,7 +12,6 @@
   const { figure, frame }: { figure: Figure; frame: number } = $props();
   const { run, captions, validCaptions } = $derived(figure);
   const hasCaptionNow = $derived(captions.some((caption) => caption.frame === frame));
-  let text = $state('');
 
   function openPanel() {
     run.pause('waiting');
@@ -21,17 +20,18 @@
 
   function addCaption(event: SubmitEvent) {
     event.preventDefault();
-    const added = { frame, text };
+    const view: CaptionView = run.view ? { open: { ...run.viewSubject, view: run.view } } : 'closed';
+    const added = { frame, text: figure.captionDraft, view };
     figure.editWords((words) => ({
       captions: [...words.captions, added].sort((first, second) => first.frame - second.frame),
     }));
-    text = '';
+    figure.captionDraft = '';
   }
 
   /** An empty text removes the caption. */
   function setCaptionText({ frame }: Caption, text: string) {
     figure.editWords((words) => ({
-      captions: words.captions.map((old) => (old.frame === frame ? { frame, text } : old)),
+      captions: words.captions.map((old) => (old.frame === frame ? { ...old, text } : old)),
     }));
   }
 
@@ -81,7 +81,7 @@
           aria-label="Caption for this moment"
           placeholder="Caption for this moment"
           maxlength={CAPTION_MAX}
-          bind:value={text}
+          bind:value={() => figure.captionDraft, (text) => figure.typeCaption(text)}
           {@attach (input) => input.focus()} />
         <button class="plain-button">Add</button>
       </form>

@@ -1,6 +1,7 @@
 <script lang="ts">
   // The buttons of a figure, and on the full screen its timeline. In the playground, the charts are the timeline.
   import type { Scene } from 'kv-wasm';
+  import Runs from '../saved/Runs.svelte';
   import { figureAddress, urlOf } from '../state/address';
   import type { Figure, Size } from './state.svelte';
   import CaptionMarks from './CaptionMarks.svelte';
@@ -66,6 +67,11 @@
       onchange={({ currentTarget }) => switchToBranch(currentTarget.selectedIndex)}>
       {#each run.overview.branches as _, index (index)}<option value={index}>Branch {index + 1}</option>{/each}
     </select>
+  {/if}
+  {#if size === 'full'}
+    <Runs
+      shownId={figure.saver.keeper.id}
+      bind:isOpen={() => figure.panel === 'runs', (isOpen) => (figure.panel = isOpen ? 'runs' : null)} />
   {/if}
   <button class="plain-button" onclick={() => figure.startOver()}>Start over</button>
   {#if size !== 'full'}

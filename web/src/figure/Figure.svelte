@@ -71,6 +71,11 @@
       <!-- Only the replay of a link knows its progress. A bar without a value keeps moving while a large cluster starts. -->
       {#if figure.progress > 0}<progress value={figure.progress}></progress>{:else}<progress></progress>{/if}
     </label>
+  {:else if figure.framesToRestore > 0 && run.reachedFrame !== null}
+    <label class="restoring">
+      Playing your run again, up to here
+      <progress value={run.reachedFrame} max={figure.framesToRestore}></progress>
+    </label>
   {/if}
 {/snippet}
 
@@ -271,6 +276,24 @@
     display: grid;
     margin: auto;
     color: var(--soft);
+  }
+  /* It lies on the stage, so that nothing moves when it goes. */
+  .restoring {
+    position: absolute;
+    z-index: 1;
+    inset: 8px 0 auto;
+    display: grid;
+    width: fit-content;
+    margin-inline: auto;
+    padding: 0.3em 0.8em;
+    border-radius: 8px;
+    background: var(--card);
+    box-shadow: var(--shadow);
+    font-size: var(--small);
+    pointer-events: none;
+    progress {
+      width: 100%;
+    }
   }
   @media screen and (max-width: 680px) {
     .run:not(.embed) {

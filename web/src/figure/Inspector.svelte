@@ -5,7 +5,7 @@
   import { CABLE_FAULTS, machineFaults, REMOVE, type Row } from '../playground/rows';
   import { ACTS, clickVerbFor, fillIn, type Verb } from '../stage/acts';
   import { RING_SERVERS_MAX } from '../stage/layout';
-  import { holdFocus } from '../state/focus';
+  import { layer } from '../input/layers';
   import type { Figure } from './state.svelte';
 
   interface Props {
@@ -75,12 +75,6 @@
       await run.stepToMessage();
     }
   }
-
-  function onkeydown(event: KeyboardEvent) {
-    if (event.key !== 'Escape') return;
-    event.preventDefault();
-    run.inspect(null);
-  }
 </script>
 
 {#snippet faults(rows: Row[], nodes: number[])}
@@ -91,8 +85,12 @@
   {/each}
 {/snippet}
 
-<!-- svelte-ignore a11y_no_noninteractive_element_interactions (Escape closes it) -->
-<section class="panel inspector" aria-label="Inspector" tabindex="-1" bind:this={panel} {onkeydown} {@attach holdFocus}>
+<section
+  class="panel inspector"
+  aria-label="Inspector"
+  tabindex="-1"
+  bind:this={panel}
+  {@attach layer(() => run.inspect(null), { takesFocus: true })}>
   <header>
     <h2 aria-live="polite">{title} <span>{subtitle}</span></h2>
     <button class="link" onclick={() => run.inspect(null)}>Close</button>

@@ -1,6 +1,7 @@
 <script lang="ts">
-  // A panel that opens from the buttons of a figure.
+  // A panel that opens from the button before it.
   import type { Snippet } from 'svelte';
+  import { layer } from '../input/layers';
 
   interface Props {
     label: string;
@@ -9,10 +10,23 @@
     children: Snippet;
   }
   const { label, status, close, children }: Props = $props();
+  let panel: HTMLElement;
+
+  /** A field in the panel may have taken the focus as it opened, so the layer does not know that button. */
+  function returnToButton() {
+    const button = panel.previousElementSibling as HTMLElement | null;
+    button?.focus({ preventScroll: true });
+    close();
+  }
 </script>
 
-<section class="panel" aria-label={label} {@attach (panel) => panel.scrollIntoView({ block: 'nearest' })}>
-  <header><b role="alert">{status}</b> <button class="link" onclick={close}>Close</button></header>
+<section
+  class="panel"
+  aria-label={label}
+  bind:this={panel}
+  {@attach layer(returnToButton)}
+  {@attach (panel) => panel.scrollIntoView({ block: 'nearest' })}>
+  <header><b role="alert">{status}</b> <button class="link" onclick={returnToButton}>Close</button></header>
   {@render children()}
 </section>
 
@@ -30,7 +44,7 @@
     }
   }
   /* In the text, it leaves the outcome in view. */
-  :global(:is(.inline, .playground)) section {
+  :global(:is(.inline, .playground, .desk)) section {
     top: calc(100% + 6px);
     bottom: auto;
   }

@@ -7,20 +7,24 @@
  * - A recording, which is a script with somebody's moves. `replay.ts` plays it again.
  * - A challenge, a puzzle in which the reader must break or configure a cluster. `openChallenge` makes a `Game` of it.
  *
+ * If the visitor has saved work for the address, that opens in its place: see `saved/keeper.svelte.ts`.
+ *
  * Each run has its own worker, its `source`, so a damaged or hostile link harms nothing else.
  */
 import type { Core } from 'kv-wasm';
 import { Game } from '../challenges/game.svelte';
 import { withoutSpoilers, unpackSolution, emptySolution, type Submitted } from '../challenges/solution';
+import type { Keeper } from '../saved/keeper.svelte';
 import { Simulated } from '../source/simulated';
-import type { Opening } from '../source/source';
-import { openInEarlierRelease, type RunAddress } from '../state/address';
-import { entryNamed, entryWith, HOME, textOf } from '../state/course';
+import { Crashed, type Opening } from '../source/source';
+import { isHomework, openInEarlierRelease, type RunAddress } from '../state/address';
+import { ENTRIES, entryNamed, entryWith, HOME, textOf } from '../state/course';
 import { unpackDemo } from '../state/demo';
 import { messageOf } from '../state/format';
 import { unpack } from '../state/link-encoding';
-import { SERVERS_MAX, TABS } from '../state/tabs';
-import { replay } from './replay';
+import { SERVERS_MAX, tabAddress, TABS } from '../state/tabs';
+import { replay, waitForSnapshot } from './replay';
+import { PAGE_BUILD, type SavedFigure, type SavedRun } from './saver';
 import { Figure } from './state.svelte';
 
 type FigureAddress = RunAddress & { kind: 'figure' };
@@ -37,18 +41,33 @@ let student = '';
 /**
  * Returns a figure at once, which has no scene until it has loaded. If loading fails, the figure says why, and shows
  * a fresh run instead.
- *
- * `isOwn` is whether this reader's page has written the address. Otherwise, the run in it is somebody else's work.
  */
-export function open(address: RunAddress, { isOwn = history.state?.isOwn === true } = {}): Figure {
-  const figure = new Figure();
-  void loadOrFallBack(figure, address, isOwn);
+export function open(address: RunAddress, keeper: Keeper): Figure {
+  const figure = new Figure(keeper);
+  keeper.place = placeOf(address, keeper.fragment);
+  void loadOrFallBack(figure, address);
   return figure;
 }
 
+/** Each tab of the playground has a place, and so has each challenge for each student. */
+function placeOf(address: RunAddress, fragment: string): string {
+  if (address.kind === 'play') return tabAddress(address.tab);
+  return address.kind === 'challenge' ? placeOfChallenge(fragment) : '';
+}
+
+function placeOfChallenge(fragment: string): string {
+  // Until a student has given a name, homework must not show what somebody else has done.
+  if (isHomework() && !student) return '';
+  return `${fragment} ${student}`;
+}
+
 /** Opens a figure whose first scene is known, so that it can be drawn and used while the core is still loading. */
-export function openWithFirstScene({ name, step }: FigureAddress, { script, snapshot }: Opening): Figure {
-  const figure = new Figure();
+export function openWithFirstScene(
+  { name, step }: FigureAddress,
+  { script, snapshot }: Opening,
+  keeper: Keeper,
+): Figure {
+  const figure = new Figure(keeper);
   figure.entry = entryNamed(name);
   figure.run.attach(new Simulated());
   void startOrShowFailure(figure, script, step);
@@ -58,9 +77,14 @@ export function openWithFirstScene({ name, step }: FigureAddress, { script, snap
   return figure;
 }
 
-async function loadOrFallBack(figure: Figure, address: RunAddress, isOwn: boolean): Promise<void> {
+async function loadOrFallBack(figure: Figure, address: RunAddress): Promise<void> {
+  // The worker starts while the saved work is looked up.
+  figure.run.attach(new Simulated());
+  figure.isInPlayground = address.kind === 'play';
+
   try {
-    await load(figure, address, isOwn);
+    const isResumed = await resume(figure, address);
+    if (!isResumed) await load(figure, address);
   } catch (error) {
     // Closing a figure detaches its worker. Nobody sees that figure any more, so it needs no fallback.
     const wasClosed = figure.run.source === null;
@@ -75,6 +99,7 @@ async function fallBack(figure: Figure, failed: RunAddress, reason: unknown): Pr
   figure.notice = `${messageOf(reason)} ${explanation}`;
 
   try {
+    figure.run.attach(new Simulated());
     await load(figure, fallback);
   } catch (error) {
     figure.notice = '';
@@ -94,10 +119,67 @@ function fallbackFor({ entry }: Figure, failed: RunAddress): RunAddress {
   return { kind: 'figure', name: entry?.name ?? HOME, step, build: '', packed: '' };
 }
 
-/** Gives the figure a new worker, and loads into it what the address names. */
-async function load(figure: Figure, address: RunAddress, isOwn = false): Promise<void> {
-  const source = new Simulated();
-  figure.run.attach(source);
+/** Opens the visitor's saved work for an address. Returns false if there is none. */
+async function resume(figure: Figure, address: RunAddress): Promise<boolean> {
+  const { keeper } = figure.saver;
+  // The link to the playground names no tab, and continues the one that was used last. A size asks for a new cluster.
+  const isAnyTab = keeper.fragment === '#play';
+  const isNewCluster = address.kind === 'play' && address.servers !== null;
+  const isOwnPlace = (place: string) => (isAnyTab ? place.startsWith('#play/') : place === keeper.place);
+
+  return keeper.resume<SavedFigure>((saved) => restore(figure, saved), {
+    isOwnPlace: isNewCluster ? () => false : isOwnPlace,
+    // A simulator that could not be loaded says nothing about the work.
+    isDamage: (error) => !(error instanceof Crashed) && figure.run.source !== null,
+  });
+}
+
+async function restore(figure: Figure, saved: SavedFigure): Promise<void> {
+  if (figure.run.source === null) return;
+
+  if ('solution' in saved) {
+    await openChallenge(figure, saved.solution);
+    student = saved.solution.student;
+  } else {
+    await restoreRun(figure, saved);
+  }
+  figure.saver.noteChange();
+}
+
+/** Shows the saved picture, if there is one, while the worker plays the run again. */
+async function restoreRun(figure: Figure, saved: SavedRun): Promise<void> {
+  const { run, saver } = figure;
+  const { tape, picture, hash } = saved;
+  await run.source!.call('resume', tape);
+
+  figure.script = saved.script;
+  figure.entry = ENTRIES.find(({ name, kind }) => name === saved.name && kind !== 'challenge');
+  figure.isInPlayground = saved.isInPlayground;
+  figure.isAuthor = saved.isAuthor;
+  figure.captionDraft = saved.captionDraft;
+  figure.framesToRestore = tape.branches[tape.branch]!.length;
+  figure.changes = 1;
+  saver.moves = saved.moves;
+
+  // Another build may draw other pictures, and play other runs.
+  const isSameBuild = saved.pageBuild === PAGE_BUILD;
+  run.isWorking = true;
+  run.show((isSameBuild && picture) || (await waitForSnapshot(figure, { overview: true }, figure.framesToRestore)));
+  if (run.scene?.hash !== hash) {
+    figure.notice = 'Another release saved this run. Your moves are the same, but their effects may differ.';
+  }
+
+  run.halt = saved.halt;
+  run.speed = saved.speed;
+  run.choices = saved.choices;
+  run.inspected = saved.inspected;
+  run.focus(saved.view, saved.viewSubject);
+}
+
+/** Loads what the address names into the figure's worker. Does nothing if the figure has been closed. */
+async function load(figure: Figure, address: RunAddress): Promise<void> {
+  const { source } = figure.run;
+  if (source === null) return;
 
   // A share link names the build that made it. If this site keeps that as an earlier release, the link opens there.
   if ('build' in address) {
@@ -117,7 +199,7 @@ async function load(figure: Figure, address: RunAddress, isOwn = false): Promise
     case 'scene':
       return loadScene(figure, source, address);
     case 'figure':
-      return loadFigure(figure, address, isOwn);
+      return loadFigure(figure, address);
     case 'run':
       return loadReplayLink(figure, source, address.run);
   }
@@ -162,7 +244,7 @@ async function loadScene(figure: Figure, source: Simulated, { scene, seed }: Sce
 }
 
 /** Loads a step of a built-in script, or the recording in a share link. */
-async function loadFigure(figure: Figure, address: FigureAddress, isOwn: boolean): Promise<void> {
+async function loadFigure(figure: Figure, address: FigureAddress): Promise<void> {
   // The name `own` stands for a script that is not built in.
   const entry = address.name === 'own' ? undefined : entryNamed(address.name);
   figure.entry = entry;
@@ -178,7 +260,7 @@ async function loadFigure(figure: Figure, address: FigureAddress, isOwn: boolean
   const demo = await unpackDemo(address.packed);
   demo.recording.source ||= builtInScript;
   figure.script = builtInScript || demo.recording.source;
-  return replay(figure, demo, { isOwn });
+  return replay(figure, demo);
 }
 
 /** Loads a run in the format that `kv replay` reads. */
@@ -186,7 +268,7 @@ async function loadReplayLink(figure: Figure, source: Simulated, run: string): P
   const { hash } = await source.call('origin', run);
   const { recording, from } = await source.call('record', run);
   figure.script = recording.source;
-  return replay(figure, { recording, from, hash }, { isOwn: false });
+  return replay(figure, { recording, from, hash });
 }
 
 /** Starts a script at a step, and shows its first scene. Does nothing if the figure has been closed. */
@@ -255,8 +337,17 @@ export async function openChallenge(
   else if (core === 'correct') game.rewind();
 }
 
-/** Starts a challenge again, in the variant of this student. Later challenges use the same name. */
-export function openChallengeAs(figure: Figure, name: string): Promise<void> {
+/** Opens the challenge in the variant of this student, as they have left it. Later challenges use the same name. */
+export async function openChallengeAs(figure: Figure, name: string): Promise<void> {
+  const { keeper } = figure.saver;
+  const { script } = figure;
   student = name;
-  return openChallenge(figure, emptySolution(figure.script, name));
+  keeper.id = null;
+  keeper.place = placeOfChallenge(keeper.fragment);
+
+  const isResumed = await keeper.resume<SavedFigure>((saved) => restore(figure, saved));
+  if (isResumed) return;
+
+  await openChallenge(figure, emptySolution(script, name));
+  figure.saver.noteChange();
 }

@@ -9,7 +9,7 @@
  * way at once, and the worker answers them in order. A jump to another frame may take longer than one answer. The
  * worker then sends only the frame that it has reached, and is asked again.
  */
-import type { Details, Diagram, Focus, Inspected, Inspection, Overview, Scene, View } from 'kv-wasm';
+import type { Details, Diagram, Focus, Inspected, Inspection, Overview, SavedTape, Scene, View } from 'kv-wasm';
 import { diff, patchInPlace } from '../source/patch';
 import type { Simulated } from '../source/simulated';
 import { Crashed, FRAMES_PER_SECOND, type Snapshot, type Wanted } from '../source/source';
@@ -44,6 +44,8 @@ export class Playback {
   /** The same diagram for the twin, a copy of the run that gets the same commands under other settings. */
   twinDiagram = $state.raw<Diagram | null>(null);
   details = $state.raw<Details | null>(null);
+  /** The tape as it was after the last act. Playing changes only its frame and its length. */
+  tape: SavedTape | null = null;
 
   /** What the reader inspects while time stands still, and what there is to see of it. */
   inspected = $state.raw<Inspected | null>(null);
@@ -70,11 +72,17 @@ export class Playback {
   /** Whether snapshots should include `details`. */
   wantsDetails = false;
   source: Simulated | null = null;
+  /** While the worker is on its way to a moment, the frame that it has reached. */
+  reachedFrame = $state<number | null>(null);
+  /** Called after each scene from the worker. A scene `isSettled` if it answers the last act, or stands still. */
+  onScene: (isSettled: boolean) => void = () => {};
 
   readonly isRunning = $derived(Boolean(this.scene?.moving) && !this.halt && !this.inspected && !this.failure);
 
   /** The last scene as the worker sent it, with which the next one is compared. */
   private lastReceivedScene: Scene | null = null;
+  /** The frame of the caption that was shown last, if any. */
+  private captionFrame: number | undefined;
   private stop: Stop | null = null;
   /** The latest jump, caused by a slider or the timeline, that has not been sent to the worker. */
   private pendingJump: SourceCall | null = null;
@@ -85,6 +93,18 @@ export class Playback {
   private readonly speedometer = new Speedometer();
   /** When each part was last asked for. */
   private readonly lastAskedMs = { overview: 0, focus: 0, details: 0 };
+
+  /** All that is shown now, as `show` takes it. */
+  get picture(): Snapshot | undefined {
+    const { lastReceivedScene: scene, overview, diagram, twinDiagram } = this;
+    if (scene === null) return undefined;
+    return {
+      scene,
+      overview: overview ?? undefined,
+      diagram: diagram ?? undefined,
+      twinDiagram: twinDiagram ?? undefined,
+    };
+  }
 
   /** Switches to another source, or to none, and closes the previous one. */
   attach(source: Simulated | null): void {
@@ -101,7 +121,7 @@ export class Playback {
   }
 
   /** Shows a snapshot. The parts that it lacks stay as they are. */
-  show({ scene, overview, diagram, twinDiagram, details, inspection }: Snapshot): void {
+  show({ scene, overview, diagram, twinDiagram, details, inspection, tape }: Snapshot): void {
     // A step with a recorded run does not start by itself. It waits for whoever presents it.
     const isNewStep = scene.text.step !== this.scene?.text.step;
     if (overview?.is_recorded && isNewStep) this.halt ??= 'waiting';
@@ -122,7 +142,24 @@ export class Playback {
       this.twinDiagram = twinDiagram ?? null;
     }
     this.details = details ?? this.details;
+    this.tape = tape ?? this.tape;
     this.inspection = this.inspected && inspection ? inspection : null;
+    this.followCaption(scene.frame);
+  }
+
+  /** Opens the view of a caption when that appears. Until the next caption, the reader may choose another. */
+  private followCaption(frame: number): void {
+    const validCaptions = this.overview?.captions.slice(0, this.overview.true_captions);
+    const caption = validCaptions?.findLast((candidate) => candidate.frame <= frame);
+    if (caption?.frame === this.captionFrame) return;
+    this.captionFrame = caption?.frame;
+
+    if (caption?.view === 'closed') {
+      this.focus(null, { node: 0 });
+    } else if (typeof caption?.view === 'object') {
+      const { view, ...subject } = caption.view.open;
+      this.focus(view, subject);
+    }
   }
 
   /** Moves the run on. Must be called in every animation frame in which it runs and can be seen. */
@@ -260,11 +297,13 @@ export class Playback {
 
     // A mere frame number means that the worker is still on its way to a moment, and must be asked again.
     if (typeof snapshot.value === 'number') {
+      this.reachedFrame = snapshot.value;
       if (this.updatesUnderWay <= 0) this.sendJumpAndUpdate();
       return;
     }
 
     const { frame, marks } = snapshot.value.scene;
+    this.reachedFrame = null;
     this.show(snapshot.value);
 
     // The inspector closes if its subject no longer exists, unless the reader has chosen another one meanwhile.
@@ -282,6 +321,7 @@ export class Playback {
     const hasJustStopped = wasPlaying && !this.isRunning;
     if (this.updatesUnderWay === 0 && (this.pendingJump || hasJustStopped)) this.sendJumpAndUpdate();
     this.isWorking = this.updatesUnderWay > 0;
+    if (!this.isWorking) this.onScene(!wasPlaying);
   }
 
   private hasReachedStop(frame: number, marks: number): boolean {
@@ -296,6 +336,7 @@ export class Playback {
       details: this.wantsDetails && this.claimIfDue('details', nowMs),
       focus: view && this.claimIfDue('focus', nowMs) ? { ...this.viewSubject, view } : undefined,
       inspected: inspected ?? undefined,
+      tape: nowMs === undefined,
     };
   }
 

@@ -13,12 +13,15 @@
 import type { Words } from 'kv-wasm';
 import type { Game } from '../challenges/game.svelte';
 import { packSolution } from '../challenges/solution';
+import { Keeper } from '../saved/keeper.svelte';
+import { Simulated } from '../source/simulated';
 import { ACTS, fillIn, type Hand } from '../stage/acts';
 import { figureAddress } from '../state/address';
 import type { Entry } from '../state/course';
 import { packDemo } from '../state/demo';
 import type { Adjuster } from './adjuster';
 import { Playback } from './playback.svelte';
+import { Saver } from './saver';
 
 export type Size = 'inline' | 'full' | 'embed';
 
@@ -27,6 +30,7 @@ const ALL_MOVES = 1_000;
 
 export class Figure implements Adjuster {
   readonly run = new Playback();
+  readonly saver: Saver;
   /** The text of the script as it was opened. The worker may have written a run into its own copy since. */
   script = '';
   /** The entry in the course, if the script is a built-in one. */
@@ -34,17 +38,21 @@ export class Figure implements Adjuster {
   game = $state.raw<Game | null>(null);
   isInPlayground = $state(false);
   /** The panel that is open next to the buttons. */
-  panel = $state<'share' | 'captions' | null>(null);
+  panel = $state<'share' | 'captions' | 'runs' | null>(null);
   /** Why a link was not opened as it was sent. */
   notice = $state('');
   /** How much of a link has been replayed, from 0 to 1. */
   progress = $state(0);
+  /** While a saved run is played again behind its picture, its number of frames. */
+  framesToRestore = $state(0);
+  /** The caption that is being typed. */
+  captionDraft = $state('');
   /** How often the reader has changed the run. */
   changes = $state(0);
   /** Settles once the scene shows all edits of the title and the captions. */
   private pendingEdits = Promise.resolve();
   /** Whether the reader has edited the title or the captions, and so is the author of a demo. */
-  private hasEdited = false;
+  isAuthor = false;
 
   /** Whether the run is free: it has no script to follow, and time passes for ever. */
   readonly isFree = $derived(this.run.scene?.text.phase === 'free');
@@ -82,8 +90,22 @@ export class Figure implements Adjuster {
     inspect: (inspected) => this.run.inspect(inspected),
   };
 
+  constructor(keeper = new Keeper('')) {
+    this.saver = new Saver(this, keeper);
+    this.run.onScene = (isSettled) => {
+      this.framesToRestore = 0;
+      this.saver.noteScene(isSettled);
+    };
+  }
+
+  /** Saves the figure, and stops its worker for good. */
+  async close(): Promise<void> {
+    await this.saver.finish();
+    this.run.close();
+  }
+
   runCommands(...commands: string[]): void {
-    this.noteChange();
+    this.noteMove();
     void this.run.act((source) => Promise.all(commands.map((command) => source.call('act', command))));
   }
 
@@ -98,10 +120,10 @@ export class Figure implements Adjuster {
     // has pinned a slider to a value, or this slider sets a variable in the text of the script (`vary`).
     const isAnySliderPinned = Boolean(this.run.scene?.held);
     const needsReplay = isAnySliderPinned || this.script.includes(`vary ${slider} `);
-    const isAuthoring = this.hasEdited && this.captions.length > 0;
+    const isAuthoring = this.isAuthor && this.captions.length > 0;
     if (this.isFree || (isAuthoring && !needsReplay)) return this.runCommands(`slide ${slider} ${value}`);
 
-    this.noteChange();
+    this.noteMove();
     this.run.resume();
     this.run.requestJump((source) => source.call('pin', slider, value));
   }
@@ -113,24 +135,33 @@ export class Figure implements Adjuster {
 
   /** Starts a twin: a copy of the run in which a slider has this value. Without a slider, ends the twin. */
   setTwin(slider?: string, value = 0): void {
-    this.noteChange();
+    this.noteMove();
     this.run.requestJump((source) => source.call('setTwin', slider, value));
   }
 
   /** Plays the script from its beginning, with the sliders where the reader has put them. */
   playScript(): void {
+    if (this.saver.hasCommands) this.saver.leave();
+
     this.noteChange();
     this.run.resume();
     void this.run.act((source) => source.call('playScript'));
   }
 
-  /** Goes to the beginning of a step as the script has it. The default is the current step. */
+  /** Goes to the beginning of a step as the script has it. The default is the current step. Runs keeps the old run. */
   startOver(step = this.run.scene?.text.step ?? 0): void {
+    this.saver.leave();
     if (this.game) return this.game.undo(ALL_MOVES);
 
     this.noteChange();
     this.run.resume();
-    void this.run.act((source) => source.call('open', step));
+    if (this.run.failure) {
+      // A worker that has failed takes no more calls.
+      this.run.attach(new Simulated());
+      void this.run.act((source) => source.call('start', this.script, step));
+    } else {
+      void this.run.act((source) => source.call('open', step));
+    }
     // A recorded run waits at its start. If the step changes, `Playback.show` sees to that.
     if (this.isRecorded && step === this.run.scene?.text.step) this.run.halt = 'waiting';
   }
@@ -146,7 +177,7 @@ export class Figure implements Adjuster {
 
   /** Writes the current run into the script, with another title or other captions. Empty captions are removed. */
   editWords(edit: (words: Words) => Partial<Words>): void {
-    this.hasEdited = true;
+    this.isAuthor = true;
 
     // Each edit starts from the result of the one before, which the worker may not have sent yet.
     this.pendingEdits = this.pendingEdits.then(() => {
@@ -154,12 +185,20 @@ export class Figure implements Adjuster {
       const words = { title: title.trim() || this.heading, captions: captions.filter(({ text }) => text.trim()) };
 
       this.changes += 1;
+      this.saver.moves += 1;
+      this.saver.noteChange();
       this.run.isWorking = true;
       return this.run.update(this.run.source?.call('keepRun', words));
     });
   }
 
-  /** Notes a choice that the reader has made in a view, so that links and the address have it. */
+  typeCaption(text: string): void {
+    this.captionDraft = text;
+    this.saver.noteChange();
+    this.saver.save();
+  }
+
+  /** Notes a choice that the reader has made in a view, so that links have it. */
   choose(view: string, names: string[]): void {
     this.run.choices = { ...this.run.choices, [view]: names };
     this.changes += 1;
@@ -248,10 +287,17 @@ export class Figure implements Adjuster {
     return this.run.source!.call('scriptWith', { title: this.heading, captions: this.validCaptions });
   }
 
-  /** Notes that the reader has changed the run. */
+  /** Notes that the run no longer is as it was opened. */
   noteChange(): void {
     this.notice = '';
     this.panel = null;
     this.changes += 1;
+    this.saver.noteChange();
+  }
+
+  /** Notes a change that is the reader's own idea, unlike a press of the script's button. */
+  private noteMove(): void {
+    this.saver.moves += 1;
+    this.noteChange();
   }
 }

@@ -2,22 +2,25 @@
   // The editor in which a teacher writes a lesson or a challenge, in the format of `docs/lessons.md`.
   //
   // Shortly after each change, `preview` plays the text in the simulator, and reports its first mistake or shows the
-  // step at the cursor. The text is kept in the address, so Back and reload do not lose it.
+  // step at the cursor. Each change is saved at once, as a draft.
   //
   // A lesson consists of steps. A "demo" is a lesson with a recorded run: lines that give moves and captions a time.
   import type { Board, Text } from 'kv-wasm';
   import { onMount, untrack } from 'svelte';
-  import { withoutSpoilers, isChallenge } from '../challenges/solution';
+  import { withoutSpoilers, isChallenge, titleOf } from '../challenges/solution';
+  import type { SavedForm } from '../saved/form.svelte';
+  import FormHeader from '../saved/FormHeader.svelte';
   import Stage from '../stage/Stage.svelte';
   import { entryNamed, textOf } from '../state/course';
+  import { count } from '../state/format';
   import { pack } from '../state/link-encoding';
   import { Preview } from './preview.svelte';
   import Rich from './Rich.svelte';
 
-  const { script }: { script: string } = $props();
+  const { draft }: { draft: SavedForm<{ source: string }> } = $props();
 
-  /** How long after the last keystroke the text is saved and checked. Browsers limit how often an address may change. */
-  const SAVE_DELAY_MS = 400;
+  /** How long after the last keystroke the text is checked. */
+  const CHECK_DELAY_MS = 400;
   /** A line that belongs to the recorded run of a demo. */
   const RECORDED_LINE = /^(at|pin) /m;
   /** The lines that end a step. */
@@ -56,8 +59,7 @@
   };
 
   const preview = new Preview();
-  // `script` is only the initial text. `untrack` tells Svelte that ignoring its later changes is intended.
-  let source = $state(untrack(() => script));
+  const source = $derived(draft.values.source);
   let field: HTMLTextAreaElement;
   let timer: number | undefined;
 
@@ -67,6 +69,13 @@
     if (preview.error) return '';
     return preview.verdict ? `✓ ${preview.verdict}` : 'Checking…';
   });
+
+  // The editor has one draft for as long as it lives.
+  untrack(() => draft).saveChanges(() => ({
+    kind: 'draft',
+    title: titleOf(source) || `A ${scriptKind} without a title`,
+    detail: count(source.trim().split('\n').length, 'line'),
+  }));
 
   onMount(() => {
     // The moves and captions of a demo follow the lines that prepare its cluster, so the field scrolls to them. Their
@@ -96,26 +105,15 @@
     return ends.filter((end) => end.index + end[0].length < field.selectionStart).length;
   }
 
-  /** Writes the text into the address, and returns its packed form. */
-  async function saveInAddress(): Promise<string> {
-    clearTimeout(timer);
-    const packed = await pack(source);
-    history.replaceState(history.state, '', `#write=${packed}`);
-    return packed;
-  }
-
-  function oninput() {
+  function checkSoon() {
     clearTimeout(timer);
     preview.stop();
-    timer = window.setTimeout(() => {
-      void saveInAddress();
-      void preview.check(source, { shownStep: stepAtCursor() });
-    }, SAVE_DELAY_MS);
+    timer = window.setTimeout(() => void preview.check(source, { shownStep: stepAtCursor() }), CHECK_DELAY_MS);
   }
 
   /** Opens the text as its readers would see it, or else selects the line with its first mistake. */
   async function checkAndPlay() {
-    const packed = await saveInAddress();
+    clearTimeout(timer);
     // The preview has a verdict only if the current text has already passed the check.
     let isCorrect = preview.verdict !== '';
     if (!isCorrect) isCorrect = await preview.check(source, { shownStep: 0 });
@@ -124,7 +122,7 @@
       selectLine(preview.errorLine);
     } else if (scriptKind === 'lesson') {
       // Steps in an address are counted from 1.
-      location.assign(`#own=${packed}/${stepToOpen() + 1}`);
+      location.assign(`#own=${await pack(source)}/${stepToOpen() + 1}`);
     } else {
       // Players must not get the solution with the link.
       location.assign(`#challenge=${await pack(withoutSpoilers(source))}`);
@@ -148,14 +146,13 @@
 
   /** Opens another text at a new address, so that Back returns to this one. */
   async function leaveFor(screen: 'write' | 'grade', text: string) {
-    await saveInAddress();
     location.assign(`#${screen}=${await pack(text)}`);
   }
 </script>
 
 <main>
   <div class="text">
-    <h1>Write a {scriptKind}</h1>
+    <FormHeader form={draft} onStartOver={checkSoon}>Write a {scriptKind}</FormHeader>
     <p class="examples">
       Start from
       {#each EXAMPLES as [label, entry] (label)}
@@ -166,9 +163,9 @@
       class="script"
       aria-label="Text of the {scriptKind}"
       spellcheck="false"
-      bind:value={source}
+      bind:value={draft.values.source}
       bind:this={field}
-      {oninput}></textarea>
+      oninput={checkSoon}></textarea>
     <div class="check">
       <p class="failed" role="alert">{preview.error}</p>
       <p role="status">{status}</p>

@@ -10,6 +10,7 @@
   import Bar from '../figure/Bar.svelte';
   import Pictures from '../figure/Pictures.svelte';
   import type { Figure } from '../figure/state.svelte';
+  import { focusPrompt } from '../input/keys';
   import { RING_SERVERS_MAX } from '../stage/layout';
   import { hasBook, root, turnTo } from '../state/address';
   import { findConsole } from '../state/kv-play';
@@ -42,6 +43,8 @@
 
   /** Below this share of the chosen speed, the page says that the reader's computer is too slow. */
   const SLOW_SHARE = 0.85;
+  /** The longest command that the simulator accepts: `LINE_MAX` in `kv-stage/src/run/terminal.rs`. */
+  const COMMAND_BYTES_MAX = 4_096;
   /** The numbers of servers with which the reader can start over. */
   const CLUSTER_SIZES = [3, 5, 9, 30, 100];
 
@@ -65,10 +68,11 @@
   /** The share of the chosen speed that this machine reaches, in steps of 5 %. */
   const reachedPercent = $derived(Math.round(run.reachedShare * 20) * 5);
 
-  /** Adds a server. If one was removed, it comes back first, with an empty disk. */
-  function addServer() {
+  /** Adds a server. If one was removed, it comes back first, with an empty disk. Ends once the scene shows it. */
+  async function addServer() {
     const removed = servers.find(({ state }) => state === 'removed');
     figure.runCommands(removed ? `power ${removed.name}` : 'add');
+    await run.update();
   }
 
   /** Runs a command that the reader has typed. It can finish only while time passes, so a paused run resumes. */
@@ -79,6 +83,7 @@
 </script>
 
 {#snippet header()}
+  {#if isReady}<button class="skip" onclick={focusPrompt}>Go to the command line</button>{/if}
   {#if hasBook()}
     <Banner root={root()} isPlayground>
       {#await findConsole(root()) then address}
@@ -137,6 +142,7 @@
     keyspace={overview.keyspace}
     key={overview.key}
     prefix="k10"
+    bytesMax={COMMAND_BYTES_MAX}
     run={runCommand} />
 {/snippet}
 
@@ -152,6 +158,20 @@
   .back {
     color: var(--soft);
     font-weight: 600;
+  }
+  /* Only the keyboard reaches it. */
+  .skip {
+    position: absolute;
+    z-index: 3;
+    top: 6px;
+    left: 6px;
+    padding: 0.3em 0.7em;
+    border-radius: 0.5em;
+    background: var(--card);
+    font-weight: 600;
+    &:not(:focus) {
+      translate: 0 -200%;
+    }
   }
   .invitation {
     color: var(--new);

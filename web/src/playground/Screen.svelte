@@ -19,7 +19,6 @@
 
 <script lang="ts">
   import type { Overview } from 'kv-wasm';
-  import { guardDoubleClicks } from '../stage/double-clicks';
 
   interface Props {
     header: Snippet;
@@ -45,7 +44,7 @@
   let clusterHeight = $state(0);
 </script>
 
-<div class="page" {@attach guardDoubleClicks}>
+<div class="page">
   {@render header()}
   {#if parts}
     <div

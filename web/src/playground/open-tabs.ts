@@ -1,32 +1,37 @@
-/** Keeps the run of each tab while the reader looks at another. A run stands still while it is out of sight. */
+/**
+ * Keeps the worker of each tab while the reader looks at another, so that coming back takes no time. A run stands still
+ * while it is out of sight.
+ */
 import { open } from '../figure/open';
 import type { Figure } from '../figure/state.svelte';
+import { Keeper } from '../saved/keeper.svelte';
 import type { RunAddress } from '../state/address';
-import { tabOf, type Tab } from '../state/tabs';
+import { tabAddress } from '../state/tabs';
 
 export class OpenTabs {
-  private readonly runs = new Map<Tab, Figure>();
+  private figures: Figure[] = [];
 
-  /** The run for an address: the one that its tab has kept, or a new one. `previous` is the figure shown so far. */
-  turnTo(address: RunAddress & { kind: 'play' }, previous: Figure | null): Figure {
-    const keyspace = previous?.run.overview?.keyspace;
-    if (previous?.isWholeCluster && keyspace && !previous.run.failure) this.runs.set(tabOf(keyspace), previous);
+  /** The run for an address: the one that its tab has kept, or another. `savedId` names a piece of saved work. */
+  turnTo(address: RunAddress & { kind: 'play' }, fragment: string, savedId: string | null): Figure {
+    const isInTab = ({ saver }: Figure) => saver.keeper.place === tabAddress(address.tab);
+    // An address with a number of servers starts a new cluster.
+    const isWanted = (figure: Figure) =>
+      savedId ? figure.saver.keeper.keeps(savedId) : isInTab(figure) && address.servers === null;
 
-    const kept = this.runs.get(address.tab);
-    this.runs.delete(address.tab);
-    if (kept && address.servers === null) return kept;
+    const kept = this.figures.find((figure) => isWanted(figure) && !figure.run.failure);
+    if (kept) return kept;
 
-    // An address with a number of servers always starts a new cluster.
-    kept?.run.close();
-    return open(address);
+    for (const replaced of this.figures.filter(isInTab)) void replaced.close();
+    const opened = open(address, new Keeper(fragment, savedId));
+    this.figures = [...this.figures.filter((figure) => !isInTab(figure)), opened];
+    return opened;
   }
 
   has(figure: Figure): boolean {
-    return [...this.runs.values()].includes(figure);
+    return this.figures.includes(figure);
   }
 
   close(): void {
-    for (const figure of this.runs.values()) figure.run.close();
-    this.runs.clear();
+    for (const figure of this.figures.splice(0)) void figure.close();
   }
 }

@@ -1,5 +1,5 @@
 /** What the page asks of a simulated cluster. The types of the contents are generated from `kv-stage`. */
-import type { Details, Diagram, Focus, Inspected, Inspection, Overview, Scene } from 'kv-wasm';
+import type { Details, Diagram, Focus, Inspected, Inspection, Overview, SavedTape, Scene } from 'kv-wasm';
 
 export const FRAMES_PER_SECOND = 60;
 
@@ -7,6 +7,7 @@ export const FRAMES_PER_SECOND = 60;
 export interface Wanted {
   overview?: boolean;
   details?: boolean;
+  tape?: boolean;
   focus?: Focus | undefined;
   inspected?: Inspected | undefined;
 }
@@ -18,6 +19,7 @@ export interface Snapshot {
   twinDiagram?: Diagram | undefined;
   details?: Details | undefined;
   inspection?: Inspection | undefined;
+  tape?: SavedTape | undefined;
 }
 
 /** A script, and how its first step begins. */

@@ -39,6 +39,9 @@ const calls = {
   load(recording: core.Recording): void {
     simulation = core.Simulation.load(recording);
   },
+  resume(tape: core.SavedTape): void {
+    simulation = core.Simulation.resume(tape);
+  },
 
   open: (step: number) => current().open(step),
   act: (command: string) => playedToTarget().act(command),
@@ -53,7 +56,7 @@ const calls = {
    * Plays some frames, and returns what has changed in the snapshot. If the run has not reached its target yet, returns
    * only the number of the current frame.
    */
-  look({ overview, focus, details, inspected }: Wanted, frames = 0): Patch | number {
+  look({ overview, focus, details, inspected, tape }: Wanted, frames = 0): Patch | number {
     const running = current();
     const isOnItsWay = running.work(WORK_MS);
     if (isOnItsWay) return running.frame();
@@ -67,6 +70,7 @@ const calls = {
       twinDiagram: focus ? running.twin_diagram(focus) : previous?.twinDiagram,
       details: details ? running.details() : previous?.details,
       inspection: inspected && running.inspect(inspected),
+      tape: tape ? running.saved() : previous?.tape,
     };
     return diff(previous, lastSentSnapshot);
   },

@@ -3,7 +3,6 @@
   import type { Inspected, Picture } from 'kv-wasm';
   import type { Hand } from './acts';
   import Client from './Client.svelte';
-  import { guardDoubleClicks } from './double-clicks';
   import Ground from './Ground.svelte';
   import Icon from './Icon.svelte';
   import { islandsOf, RING_SERVERS_MAX } from './layout';
@@ -49,7 +48,7 @@
   const outlineDetail = $derived(servers.length > RING_SERVERS_MAX ? 'number' : 'name');
 </script>
 
-<div class="stage" class:outline={isOutline} role="group" aria-label={label} inert={!hand} {@attach guardDoubleClicks}>
+<div class="stage" class:outline={isOutline} role="group" aria-label={label} inert={!hand}>
   {#if shownMeasurements.length > 0}
     <p class="figures">
       {#each shownMeasurements as { text, tone }, index (index)}<b class:harm={tone === 'old'}>{text}</b>{/each}

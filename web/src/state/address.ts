@@ -1,8 +1,8 @@
 /**
  * Reads and writes the addresses of the page.
  *
- * The site is static, so all state is in the URL. The fragment says what to show in front of the book's text, as in
- * `#figure/stale/1`, and the query says in which mode, as in `?embed`. Addresses of earlier releases keep working.
+ * The fragment says what to show in front of the book's text, as in `#figure/stale/1`, and the query says in which mode,
+ * as in `?embed`. Addresses of earlier releases keep working. What the visitor then does is kept by `saved/`.
  *
  * A link can carry a whole script or recorded run, as compressed text in the field `packed`. A recording plays the same
  * way only in the simulator that made it. So such a "share link" also names that `build`, and `openInEarlierRelease`
@@ -141,8 +141,14 @@ export function figureAddress(name: string, step: number): string {
  */
 export function turnTo(fragment: string): void {
   if (history.state?.isDemo) return location.assign(fragment);
-  history.replaceState(history.state, '', fragment);
+  history.replaceState({ isPushed: history.state?.isPushed }, '', fragment);
   // `replaceState` sends no event by itself.
+  dispatchEvent(new Event('hashchange'));
+}
+
+/** Opens a piece of saved work, which began at this fragment. Back returns to the present screen. */
+export function openSaved(fragment: string, id: string): void {
+  history.pushState({ isPushed: true, work: id }, '', fragment);
   dispatchEvent(new Event('hashchange'));
 }
 

@@ -8,7 +8,7 @@ import { toBase64 } from './link-encoding';
 const STYLES =
   'fill stroke stroke-width stroke-dasharray opacity font-family font-size font-weight text-anchor dominant-baseline paint-order';
 
-const TYPES = { html: 'text/html', svg: 'image/svg+xml', csv: 'text/csv' };
+const TYPES = { html: 'text/html', svg: 'image/svg+xml', csv: 'text/csv', txt: 'text/plain' };
 
 /** The browser does not say when a download has ended, so its temporary address is kept for this long. */
 const DOWNLOAD_URL_LIFETIME_MS = 60_000;
