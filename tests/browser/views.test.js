@@ -45,6 +45,13 @@ test('the space-time diagram is saved as an SVG file that stands alone', async (
   expect(svg).not.toContain('var(');
 });
 
+test('the Time view of Raft draws the entries of the steady load', async ({ page, open }) => {
+  await open('#play/raft/5/2a');
+  await button(page, 'Time').click();
+  const entry = diagram(page).locator('g', { hasText: /entry \d+/ });
+  await expect(entry.locator('path').first()).toHaveCSS('stroke', /^rgb/);
+});
+
 test('any two version vectors can be compared', async ({ page, open }) => {
   await open('#figure/vectors/2');
   await finish(page);

@@ -156,6 +156,9 @@
     stroke: var(--tone);
     stroke-width: 1.5;
   }
+  .routine {
+    --tone: var(--muted);
+  }
   .ground {
     fill: var(--ground);
   }
