@@ -51,11 +51,11 @@ test('small quorums cause stale reads, and larger ones cure them', async ({ page
   await open(RING);
   await speed(page, 4);
   for (const name of ['write_quorum', 'read_quorum']) await slider(page, name).press('Home');
-  await expect(sentence(page)).toContainText('of reads are stale');
+  await expect(sentence(page)).toContainText('of reads were stale');
   await expect(acts(page)).toContainText('R = 1');
 
   await slider(page, 'read_quorum').press('End');
-  await expect(sentence(page)).toContainText('R was set to 3. Every request succeeds.');
+  await expect(sentence(page)).toContainText(/R was set to 3\. In the last 5\ss, all of .* succeeded\./);
   await expect(number(page, 'Stale reads')).toHaveText('0 %');
 });
 

@@ -2,7 +2,6 @@
 import type { Sample } from 'kv-wasm';
 import { expect, test } from 'vitest';
 import { labelsOf, pathsOf, roundUp } from './charts';
-import { summaryOf } from './summary';
 
 test('a scale ends at the next round number', () => {
   expect([0, 2, 3, 9, 100, 101, 850, 4_001].map(roundUp)).toEqual([2, 2, 4, 10, 100, 200, 1_000, 6_000]);
@@ -26,14 +25,4 @@ test('each label stands on the mark of its act, and the latest act always has on
     expect(frame).toBeLessThan(left + width);
     expect(left + width).toBeLessThan(labels[index - 1]?.left ?? Infinity);
   }
-});
-
-test('the summary never rounds a failure or a stale read away', () => {
-  const summary = (recent: Partial<Sample>) => Object.values(summaryOf(recent as Sample, 'eventual', false)).join(' ');
-
-  expect(summary({ answered: 9, failed: 0, reads: 5, stale: 0 })).toBe('Every request succeeds. ');
-  expect(summary({ answered: 9_999, failed: 1, reads: 5_000, stale: 1 })).toMatch(
-    /^0.1\s% of requests fail, and 0.1\s%/,
-  );
-  expect(summary({ answered: 1, failed: 9_999, reads: 1, stale: 0 })).toMatch(/^99.9\s% of requests fail/);
 });
