@@ -60,7 +60,7 @@ test('any two version vectors can be compared', async ({ page, open }) => {
   await expect(diagram(page)).toContainText('phone is before n1');
 });
 
-test('the threshold strikes pairs out of a vector, and its card says what that costs', async ({ page, open }) => {
+test('the threshold prunes pairs from a vector, and its card says what that costs', async ({ page, open }) => {
   await open('#play/ring/5/2a');
   await slider(page, 'clock_threshold').press('Home');
   await expect(page.getByRole('group', { name: 'Longest vector' }).getByRole('deletion')).toHaveCount(4);

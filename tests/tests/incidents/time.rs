@@ -50,7 +50,7 @@ fn a_jump_of_the_only_clock_ends_no_lifetime() {
     }
 
     machine::begin(node, "clock-ahead");
-    // The end of this value shows that the node judges lifetimes again after the jump.
+    // The end of this value shows that the node checks lifetimes again after the jump.
     node.store("/v1/eventual/keys/brief?ttl_ms=2000", b"v");
     eventually("the brief value ends", || node.get("/v1/eventual/keys/brief").is(404));
     for path in paths {

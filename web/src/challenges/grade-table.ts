@@ -37,7 +37,7 @@ const RIVALS_NAMED_MAX = 3;
 export function tabulate(links: Graded[]): Table {
   const claims = links.filter((link) => link.challenge && fitOfLine(link) !== 'other');
   const claimsByWork = groupBy(claims, workOf);
-  const rows = links.map((link) => judge(link, claimsByWork.get(workOf(link)) ?? []));
+  const rows = links.map((link) => rowOf(link, claimsByWork.get(workOf(link)) ?? []));
 
   const challenges = [...new Set(rows.map(({ challenge }) => challenge).filter(Boolean))];
   const students = [...groupBy(rows, studentKeyOf).values()].map((own) => studentWith(own, challenges));
@@ -45,7 +45,7 @@ export function tabulate(links: Graded[]): Table {
 }
 
 /** `claims` has all links of the list that may be the same person's work as this one. */
-function judge(link: Graded, claims: Graded[]): Row {
+function rowOf(link: Graded, claims: Graded[]): Row {
   const { result, ...rest } = link;
   const row = { ...rest, name: link.name || link.madeFor };
 

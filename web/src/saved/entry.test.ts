@@ -1,3 +1,4 @@
+/** Tests which saved work gives way to newer work, and how stored entries are read. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { BYTES_MAX, FORMAT, KINDS, readEntry, RUNS_MAX, surplusOf, type Entry } from './entry';
