@@ -147,6 +147,28 @@ test('a figure in the text keeps its run through a reload', async ({ page, open 
   await shows(page, 'n2', 'crashed');
 });
 
+test('a shared link to a figure leaves one’s own run in the text', async ({ page, open }) => {
+  await open('#figure/home/1');
+  await crash(page, 'n1');
+  const link = await linkOf(page);
+
+  await open('');
+  await crash(page, 'n2');
+  await page.evaluate((fragment) => void (location.hash = fragment), new URL(link).hash);
+  await expect(page.getByRole('dialog')).toBeVisible();
+  await shows(page, 'n1', 'crashed');
+  await page.goBack();
+  await shows(page, 'n2', 'crashed');
+  await shows(page, 'n1', 'Crash');
+});
+
+test('the cluster that stands in for a wrong address takes no tab', async ({ page, open }) => {
+  await open('#play/raft/3/xyz');
+  await crash(page, 'n2');
+  await open('#play/raft');
+  await expect(button(page, 'Raft')).toHaveAttribute('aria-current', 'true');
+});
+
 test('a draft survives a reload at once, Back, and Start over', async ({ page, open }) => {
   await open('#figure/stale/1');
   await more(page);
@@ -163,6 +185,8 @@ test('a draft survives a reload at once, Back, and Start over', async ({ page, o
   await expect(draft(page)).toHaveValue(/# my sentence$/);
 
   await button(page, 'Start over').click();
+  await expect(draft(page)).not.toHaveValue(/my sentence/);
+  await page.reload();
   await expect(draft(page)).not.toHaveValue(/my sentence/);
   await button(page, 'Runs').click();
   await runsPanel(page).locator('.work').click();

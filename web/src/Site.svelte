@@ -194,7 +194,8 @@
     const shown = figure;
     if (shown === null) return routeKey(event);
 
-    const presenter = { walk: (direction: 1 | -1) => walk(shown, direction), blackOut: () => (isBlack = isInDialog) };
+    const blackOut = isInDialog ? () => (isBlack = true) : undefined;
+    const presenter = { walk: (direction: 1 | -1) => walk(shown, direction), blackOut };
     const isEnlargedFigure = isInDialog && !shown.isInPlayground && !shown.game;
     routeKey(event, { presenter: isPresented ? presenter : undefined, leave: isEnlargedFigure ? close : undefined });
   }

@@ -31,7 +31,7 @@ class Slot {
   isCovered = $state(false);
   /** The address fragment of the figure. */
   private readonly fragment: string;
-  /** The id of the reader's saved work in the figure. The browser's history keeps it for a reload. */
+  /** The id of the reader's saved work in the figure. */
   private savedId: string | null;
 
   constructor(readonly container: HTMLElement) {
@@ -51,14 +51,17 @@ class Slot {
         return () => void unmount(view);
       });
 
-      $effect(() => {
-        this.savedId = this.figure?.saver.keeper.id ?? this.savedId;
-        if (this.savedId === null || this.isCovered) return;
-
-        const figures = { ...history.state?.figures, [this.fragment]: this.savedId };
-        history.replaceState({ ...history.state, figures }, '');
-      });
+      $effect(() => this.noteWorkInHistory());
     });
+  }
+
+  /** Writes the id of the reader's work into the current entry of the browser's history, where a reload finds it. */
+  noteWorkInHistory(): void {
+    this.savedId = this.figure?.saver.keeper.id ?? this.savedId;
+    if (this.savedId === null) return;
+
+    const figures = { ...history.state?.figures, [this.fragment]: this.savedId };
+    history.replaceState({ ...history.state, figures }, '');
   }
 
   /** Opens the live figure, unless it is open already. */
@@ -124,7 +127,7 @@ function repeatUse(still: Element, live: HTMLElement): void {
     dispatch('input');
     dispatch('change');
   } else {
-    dispatch('click');
+    live.dispatchEvent(new MouseEvent('click', { bubbles: true }));
   }
 }
 
@@ -157,17 +160,16 @@ export class InlineFigures {
   }
 
   /**
-   * Wakes and returns the figure that an address names, if this page has it. A shared run in the address, or the saved
-   * work with the id `savedId`, replaces the figure's own run.
+   * Wakes and returns the figure that an address names, if this page has it. The saved work with the id `savedId`
+   * replaces the figure's run. A shared run never does, and opens apart from the text.
    */
   enlarge(address: RunAddress & { kind: 'figure' }, fragment: string, savedId: string | null): Figure | undefined {
     const slot = this.slots.find(
       ({ container }) => container.dataset['figure'] === figureAddress(address.name, address.step),
     );
-    if (!slot) return undefined;
+    if (!slot || address.build || address.packed) return undefined;
 
-    const isOtherRun = savedId ? !slot.figure?.saver.keeper.keeps(savedId) : address.build || address.packed;
-    if (isOtherRun) {
+    if (savedId && !slot.figure?.saver.keeper.keeps(savedId)) {
       void slot.figure?.close();
       slot.figure = open(address, new Keeper(fragment, savedId));
     }
@@ -178,9 +180,12 @@ export class InlineFigures {
     return this.slots.some((slot) => slot.figure === figure);
   }
 
-  /** Notes whether another screen covers the text. */
+  /** Notes whether another screen covers the text. Must be called for each new address. */
   setCovered(isCovered: boolean): void {
-    for (const slot of this.slots) slot.isCovered = isCovered;
+    for (const slot of this.slots) {
+      slot.isCovered = isCovered;
+      slot.noteWorkInHistory();
+    }
     this.wakeVisible();
   }
 

@@ -18,7 +18,7 @@ import type { Keeper } from '../saved/keeper.svelte';
 import { Simulated } from '../source/simulated';
 import { Crashed, type Opening } from '../source/source';
 import { isHomework, openInEarlierRelease, type RunAddress } from '../state/address';
-import { ENTRIES, entryNamed, entryWith, HOME, textOf } from '../state/course';
+import { ENTRIES, entryNamed, entryWith, HOME, textOf, TextsNotLoaded } from '../state/course';
 import { unpackDemo } from '../state/demo';
 import { messageOf } from '../state/format';
 import { unpack } from '../state/link-encoding';
@@ -83,7 +83,7 @@ async function loadOrFallBack(figure: Figure, address: RunAddress): Promise<void
   figure.isInPlayground = address.kind === 'play';
 
   try {
-    const isResumed = await resume(figure, address);
+    const isResumed = await resume(figure, { isNewCluster: address.kind === 'play' && address.servers !== null });
     if (!isResumed) await load(figure, address);
   } catch (error) {
     // Closing a figure detaches its worker. Nobody sees that figure any more, so it needs no fallback.
@@ -94,6 +94,7 @@ async function loadOrFallBack(figure: Figure, address: RunAddress): Promise<void
 
 /** Tells the reader why an address could not be opened, and loads a fresh run in its place. */
 async function fallBack(figure: Figure, failed: RunAddress, reason: unknown): Promise<void> {
+  figure.saver.keeper.release();
   const fallback = fallbackFor(figure, failed);
   const explanation = figure.entry ? 'This is the figure at its start.' : 'This is a new cluster instead.';
   figure.notice = `${messageOf(reason)} ${explanation}`;
@@ -119,19 +120,23 @@ function fallbackFor({ entry }: Figure, failed: RunAddress): RunAddress {
   return { kind: 'figure', name: entry?.name ?? HOME, step, build: '', packed: '' };
 }
 
-/** Opens the visitor's saved work for an address. Returns false if there is none. */
-async function resume(figure: Figure, address: RunAddress): Promise<boolean> {
+/** Opens the visitor's saved work for the figure's address. Returns false if there is none. */
+async function resume(figure: Figure, { isNewCluster = false } = {}): Promise<boolean> {
   const { keeper } = figure.saver;
-  // The link to the playground names no tab, and continues the one that was used last. A size asks for a new cluster.
-  const isAnyTab = keeper.fragment === '#play';
-  const isNewCluster = address.kind === 'play' && address.servers !== null;
-  const isOwnPlace = (place: string) => (isAnyTab ? place.startsWith('#play/') : place === keeper.place);
 
-  return keeper.resume<SavedFigure>((saved) => restore(figure, saved), {
-    isOwnPlace: isNewCluster ? () => false : isOwnPlace,
-    // A simulator that could not be loaded says nothing about the work.
-    isDamage: (error) => !(error instanceof Crashed) && figure.run.source !== null,
-  });
+  function isOwnPlace(place: string): boolean {
+    if (isNewCluster) return false;
+    // The link to the playground names no tab, and continues the one that was used last.
+    return keeper.fragment === '#play' ? place.startsWith('#play/') : place === keeper.place;
+  }
+
+  // A part of the page that could not be loaded says nothing about the work.
+  function isDamage(error: unknown): boolean {
+    const isClosed = figure.run.source === null;
+    return !(isClosed || error instanceof Crashed || error instanceof TextsNotLoaded);
+  }
+
+  return keeper.resume<SavedFigure>((saved) => restore(figure, saved), { isOwnPlace, isDamage });
 }
 
 async function restore(figure: Figure, saved: SavedFigure): Promise<void> {
@@ -139,7 +144,8 @@ async function restore(figure: Figure, saved: SavedFigure): Promise<void> {
 
   if ('solution' in saved) {
     await openChallenge(figure, saved.solution);
-    student = saved.solution.student;
+    // A solution without a place has come in a link, perhaps from somebody else.
+    if (figure.saver.keeper.place) student = saved.solution.student;
   } else {
     await restoreRun(figure, saved);
   }
@@ -315,7 +321,12 @@ export async function openChallenge(
   const hasAttacks = totalAttacks > 0;
 
   const game: Game = new Game({ ...solution, build }, board, core, source, figure.run, {
-    changed: () => figure.noteChange(),
+    changed: () => {
+      // The settings in a link are attacked at once, which is no work of the one who looks at them.
+      const { moves, hints } = game.solution;
+      const isAsOpened = String(moves) === String(solution.moves) && hints === solution.hints;
+      if (!isAsOpened || figure.saver.isActive) figure.noteChange();
+    },
     crashed: async (reason) => {
       await openChallenge(figure, game.solution, { core, isAfterCrash: true });
       const consequence = hasAttacks ? 'The attacks have ended.' : 'That move was taken back.';
@@ -342,10 +353,10 @@ export async function openChallengeAs(figure: Figure, name: string): Promise<voi
   const { keeper } = figure.saver;
   const { script } = figure;
   student = name;
-  keeper.id = null;
+  keeper.release();
   keeper.place = placeOfChallenge(keeper.fragment);
 
-  const isResumed = await keeper.resume<SavedFigure>((saved) => restore(figure, saved));
+  const isResumed = await resume(figure);
   if (isResumed) return;
 
   await openChallenge(figure, emptySolution(script, name));

@@ -48,6 +48,8 @@ export async function replay(figure: Figure, demo: SharedRun): Promise<void> {
   figure.isInPlayground = opensAtStart ? isWholeCluster : demo.hasDrawer === true;
   // The figure counts as changed by the reader, because it no longer shows just its own script.
   figure.changes = 1;
+  // A reload in the middle of a demo then returns to its moment.
+  figure.saver.noteChange();
 
   run.halt = 'waiting';
   run.inspected = opensAtStart ? null : inspected;

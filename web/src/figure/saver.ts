@@ -66,6 +66,11 @@ export class Saver {
     readonly keeper: Keeper,
   ) {}
 
+  /** Whether the figure is being saved. */
+  get isActive(): boolean {
+    return active.has(this);
+  }
+
   /** Whether the reader has given commands, beyond pressing the script's button. */
   get hasCommands(): boolean {
     const { tape } = this.figure.run;
@@ -80,7 +85,7 @@ export class Saver {
 
   /** Must be called after each scene. `isSettled` says that it shows the result of an act, and not just a new frame. */
   noteScene(isSettled: boolean): void {
-    if (!active.has(this) || this.figure.game) return;
+    if (!this.isActive || this.figure.game) return;
 
     const isDue = isSettled || performance.now() > this.savedAtMs + PLAYING_INTERVAL_MS;
     if (isDue) this.save();
@@ -97,7 +102,7 @@ export class Saver {
 
   saveWithPicture(): void {
     const content = this.content();
-    if (content === null || 'solution' in content) return;
+    if (content === null || 'solution' in content || this.keeper.isRemoved) return;
 
     // Saving an unchanged run would make it the latest one.
     const text = JSON.stringify(content);
@@ -117,7 +122,7 @@ export class Saver {
   /** Saves for the last time, also an act that the worker has yet to answer. */
   async finish(): Promise<void> {
     const { run } = this.figure;
-    if (active.has(this) && run.isWorking) await run.update();
+    if (this.isActive && run.isWorking) await run.update();
     this.saveWithPicture();
     active.delete(this);
   }
@@ -126,7 +131,7 @@ export class Saver {
     const { figure, moves } = this;
     const { run, game, script, isAuthor, captionDraft, isInPlayground } = figure;
     const { scene, halt, speed, view, viewSubject, choices, inspected } = run;
-    if (!active.has(this)) return null;
+    if (!this.isActive) return null;
     if (game) return { solution: game.solution };
     if (run.tape === null || scene === null) return null;
 

@@ -16,7 +16,7 @@ export interface KeyUses {
 
 export interface Presenter {
   walk(direction: 1 | -1): void;
-  blackOut(): void;
+  blackOut: (() => void) | undefined;
 }
 
 const FIELDS = 'textarea, select, input';
@@ -82,8 +82,10 @@ function present(presenter: Presenter, key: string, target: Element): boolean {
   }
 
   const blacksOut = BLACK_KEYS.includes(key) && !isAtWork && !takesText(target);
-  if (blacksOut) presenter.blackOut();
-  return blacksOut;
+  if (!blacksOut || !presenter.blackOut) return false;
+
+  presenter.blackOut();
+  return true;
 }
 
 /** The browser types a character wherever the focus is once the key has been handled. A slash only moves the focus. */

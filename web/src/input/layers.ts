@@ -13,7 +13,7 @@ interface Layer {
 const layers: Layer[] = [];
 
 /** Makes an element a layer. `close` may ask the user first. This must come before anything that moves the focus. */
-export function layer(close: () => void, { takesFocus = false } = {}): Attachment<HTMLElement> {
+export function layer(close: () => void, { takesFocus = false, returnsFocus = true } = {}): Attachment<HTMLElement> {
   return (element) => {
     const opener = document.activeElement;
     const opened = { element, close };
@@ -24,7 +24,7 @@ export function layer(close: () => void, { takesFocus = false } = {}): Attachmen
       layers.splice(layers.indexOf(opened), 1);
 
       const isFocusFree = document.activeElement === document.body || element.contains(document.activeElement);
-      if (isFocusFree && opener instanceof HTMLElement) opener.focus({ preventScroll: true });
+      if (returnsFocus && isFocusFree && opener instanceof HTMLElement) opener.focus({ preventScroll: true });
     };
   };
 }

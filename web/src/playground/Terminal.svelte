@@ -5,6 +5,7 @@
   // far as `--grown-max`. The prompt and the buttons are at the bottom, so that growing moves none of them.
   import type { Overview, Printed } from 'kv-wasm';
   import { tick } from 'svelte';
+  import { layer } from '../input/layers';
   import { count } from '../state/format';
   import { examplesOf } from './examples';
 
@@ -150,13 +151,6 @@
     focusPrompt();
   }
 
-  function shrinkOnEscape(event: KeyboardEvent) {
-    if (event.key !== 'Escape' || !isGrown) return;
-
-    event.preventDefault();
-    isGrown = false;
-  }
-
   /** A reader who turns to another part of the page gets the covered view back. */
   function shrinkIfOutside({ target }: Event) {
     if (!section.contains(target as Node)) isGrown = false;
@@ -165,8 +159,11 @@
 
 <svelte:document onpointerdown={shrinkIfOutside} onfocusin={shrinkIfOutside} />
 
-<!-- svelte-ignore a11y_no_noninteractive_element_interactions (Escape shrinks it) -->
-<section aria-label="Command line" class:grown={isGrown} bind:this={section} onkeydown={shrinkOnEscape}>
+<section
+  aria-label="Command line"
+  class:grown={isGrown}
+  bind:this={section}
+  {@attach isGrown && layer(() => (isGrown = false), { returnsFocus: false })}>
   <!-- svelte-ignore a11y_no_noninteractive_tabindex, a11y_no_noninteractive_element_interactions (it scrolls) -->
   <div
     class="screen"

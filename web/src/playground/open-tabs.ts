@@ -18,8 +18,12 @@ export class OpenTabs {
     const isWanted = (figure: Figure) =>
       savedId ? figure.saver.keeper.keeps(savedId) : isInTab(figure) && address.servers === null;
 
-    const kept = this.figures.find((figure) => isWanted(figure) && !figure.run.failure);
-    if (kept) return kept;
+    // The latest figure is the last. One whose work the visitor has removed must not save it again.
+    const kept = this.figures.findLast(isWanted);
+    if (kept && !kept.run.failure && !kept.saver.keeper.isRemoved) {
+      this.figures = [...this.figures.filter((figure) => figure !== kept), kept];
+      return kept;
+    }
 
     for (const replaced of this.figures.filter(isInTab)) void replaced.close();
     const opened = open(address, new Keeper(fragment, savedId));

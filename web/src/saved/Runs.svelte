@@ -1,5 +1,6 @@
 <script lang="ts">
   // The button "Runs", and its list of the work that this browser has saved.
+  import { untrack } from 'svelte';
   import Panel from '../figure/Panel.svelte';
   import { openSaved } from '../state/address';
   import { download } from '../state/export-files';
@@ -12,13 +13,12 @@
   const TIME = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'short' });
 
   /** The rows as they were when the list opened, so that none moves under the pointer. */
-  let rows = $state.raw<Entry[]>([]);
+  const rows = $derived(isOpen ? untrack(() => savedWork.entries.filter(({ isBlank }) => !isBlank)) : []);
   /** The contents of the rows that were removed since, by their ids. */
   let removed = $state.raw<Record<string, string>>({});
 
   async function toggle() {
     await savedWork.load();
-    rows = savedWork.entries.filter(({ isBlank }) => !isBlank);
     removed = {};
     isOpen = !isOpen;
   }

@@ -7,6 +7,7 @@ export type Fields = Record<string, string | boolean>;
 
 export class SavedForm<Values extends Fields> {
   values: Values;
+  private hasStartedOver = false;
 
   private constructor(
     readonly keeper: Keeper,
@@ -38,7 +39,8 @@ export class SavedForm<Values extends Fields> {
       const values = { ...this.values };
       untrack(() => {
         const isBlank = !this.isChanged;
-        if (!isBlank || this.keeper.id) this.keeper.save({ ...describe(), isBlank }, values);
+        // A blank form is saved only to take the place of an earlier one.
+        if (!isBlank || this.keeper.id || this.hasStartedOver) this.keeper.save({ ...describe(), isBlank }, values);
       });
     });
   }
@@ -46,6 +48,7 @@ export class SavedForm<Values extends Fields> {
   /** Returns to the initial values. The present ones stay under Runs. */
   startOver(): void {
     this.keeper.leave();
+    this.hasStartedOver = true;
     this.values = { ...this.initial };
   }
 }

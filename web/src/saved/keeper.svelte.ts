@@ -24,6 +24,10 @@ export class Keeper {
     private wantedId: string | null = null,
   ) {}
 
+  get isRemoved(): boolean {
+    return this.id !== null && !savedWork.entries.some(({ id }) => id === this.id);
+  }
+
   /** Whether this keeper has the piece, or is about to continue it. */
   keeps(id: string): boolean {
     return id === (this.id ?? this.wantedId);
@@ -48,8 +52,9 @@ export class Keeper {
 
     const placeOfAddress = this.place;
     this.continueWith(entry);
+    const content = await savedWork.read(entry.id);
     try {
-      await restore(JSON.parse(String(await savedWork.read(entry.id))));
+      await restore(JSON.parse(String(content)));
       return true;
     } catch (error) {
       if (!isDamage(error)) throw error;
@@ -75,6 +80,12 @@ export class Keeper {
   /** Leaves the piece as it is, under Runs. The next `save` begins another. */
   leave(): void {
     if (!this.isBlank) this.id = null;
+  }
+
+  /** Gives up the piece and its place, for a screen that has to show something else. */
+  release(): void {
+    this.id = null;
+    this.place = '';
   }
 
   private continueWith({ id, place, isBlank }: Entry): void {

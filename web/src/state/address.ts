@@ -140,9 +140,9 @@ export function figureAddress(name: string, step: number): string {
  * that entry shows a demo, which is a recorded run, a new entry is added instead, so that Back returns to the demo.
  */
 export function turnTo(fragment: string): void {
-  if (history.state?.isDemo) return location.assign(fragment);
-  history.replaceState({ isPushed: history.state?.isPushed }, '', fragment);
-  // `replaceState` sends no event by itself.
+  if (history.state?.isDemo) history.pushState({ isPushed: true }, '', fragment);
+  else history.replaceState({ isPushed: history.state?.isPushed }, '', fragment);
+  // Neither sends an event by itself.
   dispatchEvent(new Event('hashchange'));
 }
 

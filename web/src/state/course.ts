@@ -25,6 +25,9 @@ export interface Entry {
   readonly path: string;
 }
 
+/** The texts of the scripts could not be fetched. */
+export class TextsNotLoaded extends Error {}
+
 export const CHAPTERS = chapters;
 /** The id of the element in which a page that was saved as one file has the texts. */
 export const TEXTS_ID = 'kv-texts';
@@ -145,7 +148,7 @@ export async function loadTexts(): Promise<Record<string, string>> {
     texts ??= saved ? (JSON.parse(saved) as Record<string, string>) : (await import('./texts')).default;
     return texts;
   } catch {
-    throw new Error('the lessons could not be loaded; check your connection, and reload the page');
+    throw new TextsNotLoaded('the lessons could not be loaded; check your connection, and reload the page');
   }
 }
 
