@@ -142,6 +142,12 @@ impl Model {
                 expected.refuse(refusals);
                 continue;
             };
+            // Any other line shows that the input is not from the HTTP API. Of a pipe, only the earlier ones are known.
+            let known = if input.is_piped { &lines[..=index] } else { &lines[..] };
+            if known.iter().all(Line::may_be_from_api) {
+                expected.refuse(refusals);
+                continue;
+            }
             if !command.has(Flag::Yes) {
                 let needs_consent = self.needs_consent(&write, &expected.writes);
                 // The command reads no further than the first bad line.

@@ -105,6 +105,11 @@ impl Draft {
 }
 
 impl Line {
+    /// Whether a watch of the HTTP API prints the same line for another key: the delete of `app/color`.
+    pub(super) fn may_be_from_api(&self) -> bool {
+        matches!(self, Self::Record { key, values, .. } if key == "app%2Fcolor" && values.is_empty())
+    }
+
     fn to_text(&self) -> String {
         let (key, values) = match self {
             Self::Record { key, values, .. } => (key, values),
