@@ -28,7 +28,10 @@ test('the oldest runs give way, and nothing that the visitor has written', () =>
     const entries = parts.map((part, age) => ({ ...ENTRY, ...part, id: String(age), savedAt: -age }));
     const surplus = surplusOf(entries);
     const staying = entries.filter((entry, age) => age === 0 || isWritten(entry));
-    if (surplus === null) return expect(bytesOf(staying)).toBeGreaterThan(BYTES_MAX);
+    if (surplus === null) {
+      expect(bytesOf(staying)).toBeGreaterThan(BYTES_MAX);
+      return;
+    }
 
     const rest = entries.filter((entry) => !surplus.includes(entry));
     expect(rest).toEqual(expect.arrayContaining(staying));
