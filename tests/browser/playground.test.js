@@ -55,7 +55,7 @@ test('small quorums cause stale reads, and larger ones cure them', async ({ page
   await expect(acts(page)).toContainText('R = 1');
 
   await slider(page, 'read_quorum').press('End');
-  await expect(sentence(page)).toContainText(/R was set to 3\. In the last 5\ss, all of .* succeeded\./);
+  await expect(sentence(page)).toContainText(/R was set to 3\.\s+In the last 5\ss, all of .* succeeded\./);
   await expect(number(page, 'Stale reads')).toHaveText('0 %');
 });
 
