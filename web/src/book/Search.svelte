@@ -19,7 +19,7 @@
   // Whatever is not a letter or a digit becomes a space: `read-repair` gives `read repair`.
   const initialQuery = untrack(() => missing.replace(/[^\p{L}\p{N}]+/gu, ' ').trim());
   let query = $state(initialQuery);
-  let form: HTMLFormElement;
+  let form: HTMLFormElement | null;
   let finder = $state.raw<Finder>();
   let hasFailed = $state(false);
   let loading: Promise<void> | undefined;
@@ -70,7 +70,9 @@
     event.preventDefault();
     await loadFinderOnce();
     await tick();
-    form.querySelector('a')?.click();
+
+    // The user may have left this screen meanwhile.
+    form?.querySelector('a')?.click();
   }
 
   /** Escape closes the results, and the arrow keys move through the field and the results. */
@@ -82,7 +84,7 @@
     if (event.key !== 'ArrowDown' && event.key !== 'ArrowUp') return;
 
     event.preventDefault();
-    const controls = [...form.querySelectorAll<HTMLElement>('input, a')];
+    const controls = [...form!.querySelectorAll<HTMLElement>('input, a')];
     const current = controls.indexOf(event.target as HTMLElement);
     const step = event.key === 'ArrowDown' ? 1 : -1;
     controls[current + step]?.focus();
