@@ -39,11 +39,16 @@ export async function useAtRandom(page, steps, errors) {
 
     const after = `after: ${done.join(', ')}`;
     expect(errors, `errors ${after}`).toEqual([]);
-    await expect.poll(() => page.evaluate(focusProblem), { message: `the focus ${after}`, timeout: 5_000 }).toBe('');
+    await expect
+      .poll(() => acrossLoads(page, () => page.evaluate(focusProblem)), {
+        message: `the focus ${after}`,
+        timeout: 5_000,
+      })
+      .toBe('');
     // Parts of the stage glide to their places, and may cross on the way.
     await expect.poll(() => coveredControls(page), { message: `targets ${after}`, timeout: 5_000 }).toEqual([]);
 
-    const saved = await storedEntries(page);
+    const saved = await acrossLoads(page, () => storedEntries(page));
     const isKept = (old) => saved.some(({ id, kind }) => id === old.id && kind !== 'damaged');
     if (!/^click.* Remove$|^press (Enter|Space)|^type/.test(label)) {
       expect(
@@ -69,7 +74,7 @@ async function take(page, step) {
 }
 
 async function click(page, { click: number, count }) {
-  const targets = (await page.evaluate(findControls, [CONTROLS, OVERLAYS])).filter(
+  const targets = (await acrossLoads(page, () => page.evaluate(findControls, [CONTROLS, OVERLAYS]))).filter(
     ({ isSafe, cover }) => isSafe && !cover,
   );
   const target = targets[number % targets.length];
@@ -87,7 +92,7 @@ async function click(page, { click: number, count }) {
 
 /** Reloads the page, or goes Back and Forward again. The visitor's work must then be on the screen as before. */
 async function travel(page, way, after) {
-  const before = await page.evaluate(workOnScreen);
+  const before = await acrossLoads(page, () => page.evaluate(workOnScreen));
   if (way === 'reload') {
     await page.reload();
   } else {
@@ -99,9 +104,12 @@ async function travel(page, way, after) {
 
   const { frame = 0, ...work } = before;
   await expect
-    .poll(() => page.evaluate(workOnScreen), { message: `${way} ${after}`, timeout: 20_000 })
+    .poll(() => acrossLoads(page, () => page.evaluate(workOnScreen)), { message: `${way} ${after}`, timeout: 20_000 })
     .toMatchObject(work);
-  expect((await page.evaluate(workOnScreen)).frame ?? 0, `the frame at ${way} ${after}`).toBeGreaterThanOrEqual(frame);
+  expect(
+    (await acrossLoads(page, () => page.evaluate(workOnScreen))).frame ?? 0,
+    `the frame at ${way} ${after}`,
+  ).toBeGreaterThanOrEqual(frame);
 }
 
 /** Waits until the page shows the result of the last step. A step may have led to another document. */
@@ -110,13 +118,25 @@ async function settle(page) {
     for (let frames = 0; frames < 2; frames += 1) await new Promise(requestAnimationFrame);
     const busy =
       '.run[data-live=false]:not(.still *, :has(.notice)), [aria-busy=true], .desk:not(:has(*)), .console .waiting';
-    return document.readyState === 'complete' && !document.querySelector(busy);
+    const isSearching = document.querySelector('.results:not([hidden])')?.textContent.includes('Searching');
+    return !isSearching && document.readyState === 'complete' && !document.querySelector(busy);
   };
   await expect.poll(() => page.evaluate(isSettled).catch(() => false), { intervals: [20, 50, 100] }).toBe(true);
 }
 
+/** Repeats a look at the page if another document has replaced it meanwhile, as a search result does a little later. */
+async function acrossLoads(page, look) {
+  try {
+    return await look();
+  } catch (error) {
+    if (!error.message.includes('context was destroyed')) throw error;
+    await settle(page);
+    return look();
+  }
+}
+
 async function coveredControls(page) {
-  const controls = await page.evaluate(findControls, [CONTROLS, OVERLAYS]);
+  const controls = await acrossLoads(page, () => page.evaluate(findControls, [CONTROLS, OVERLAYS]));
   return controls
     .filter(({ cover }) => cover && cover !== 'an overlay')
     .map(({ name, cover }) => `${cover} on ${name}`);
