@@ -203,6 +203,35 @@ test('a caption that is being typed survives a reload', async ({ page, open }) =
   await expect(page.getByLabel('Caption for this moment')).toHaveValue('Half a');
 });
 
+test('a title or a caption that is being changed survives a reload', async ({ page, open }) => {
+  await open('#figure/stale/1');
+  await button(page, 'Add caption').click();
+  await page.getByLabel('Caption for this moment').fill('Old');
+  await button(page, 'Add').click();
+
+  for (const label of ['Title', 'Caption 1']) {
+    const field = page.getByLabel(label, { exact: true });
+    await field.clear();
+    await field.pressSequentially('Two words', { delay: 30 });
+    await expect(live(page)).toBeVisible();
+    await reload(page);
+    await button(page, 'Add caption').click();
+    await expect(field).toHaveValue('Two words');
+  }
+});
+
+test('a run that was removed stays away when the tab that shows it is left', async ({ page, open, context }) => {
+  await open(SMALL_RING);
+  await crash(page, 'n2');
+  const other = await open('#play/raft', await context.newPage());
+  await button(other, 'Runs').click();
+  await button(runsPanel(other), 'Remove').click();
+  await expect.poll(() => storedEntries(other)).toEqual([]);
+
+  await page.goto('about:blank');
+  expect(await storedEntries(other)).toEqual([]);
+});
+
 test('homework stays with its student, whatever they press', async ({ page, open, server }) => {
   const link = `${server.url}book/?homework#challenge/stale-read`;
   await open(link);

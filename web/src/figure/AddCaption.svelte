@@ -8,6 +8,7 @@
   import { CAPTION_MAX, TITLE_MAX } from '../state/demo';
   import Panel from './Panel.svelte';
   import type { Figure } from './state.svelte';
+  import WordsField from './WordsField.svelte';
 
   const { figure, frame }: { figure: Figure; frame: number } = $props();
   const { run, captions, validCaptions } = $derived(figure);
@@ -52,10 +53,7 @@
     close={() => (figure.panel = null)}>
     <label>
       Title
-      <input
-        maxlength={TITLE_MAX}
-        value={figure.heading}
-        onchange={({ currentTarget }) => setTitle(currentTarget.value)} />
+      <WordsField maxlength={TITLE_MAX} text={figure.heading} edit={setTitle} />
     </label>
 
     {#each captions as caption, index (caption.frame)}
@@ -63,11 +61,11 @@
         <button class="link time" title="Go to this moment" onclick={() => figure.goToCaption(index)}>
           {timeOf(caption)}
         </button>
-        <input
-          aria-label="Caption {index + 1}"
+        <WordsField
+          label="Caption {index + 1}"
           maxlength={CAPTION_MAX}
-          value={caption.text}
-          onchange={({ currentTarget }) => setCaptionText(caption, currentTarget.value)} />
+          text={caption.text}
+          edit={(text) => setCaptionText(caption, text)} />
         <button class="link" aria-label="Remove caption {index + 1}" onclick={() => setCaptionText(caption, '')}>
           Remove
         </button>

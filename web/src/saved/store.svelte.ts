@@ -121,7 +121,8 @@ class Store {
     if (this.database === null) return this.reportUnsaved(BLOCKED);
 
     const surplus = surplusOf(this.entries);
-    const changes: News[] = [...removedIds, ...(surplus ?? []).map(({ id }) => id)].map((id) => ({ id, entry: null }));
+    const surplusIds = surplus?.map(({ id }) => id) ?? [];
+    const changes = removalsOf([...removedIds, ...surplusIds]);
     for (const { id } of changes) {
       this.unstored.delete(id);
       this.list(id, null);
@@ -151,13 +152,16 @@ class Store {
   }
 
   private async removeAlone(database: IDBPDatabase, ids: string[]): Promise<void> {
-    const changes = ids.map((id) => ({ id, entry: null }));
-    await Promise.allSettled([commit(database, changes, new Map())]);
+    await Promise.allSettled([commit(database, removalsOf(ids), new Map())]);
   }
 
   private reportUnsaved(cause: string): void {
     this.problem = `${cause} ${UNTIL_CLOSED}`;
   }
+}
+
+function removalsOf(ids: string[]): News[] {
+  return ids.map((id) => ({ id, entry: null }));
 }
 
 /** Makes all changes or none. They are handed to the browser before this first waits. */
