@@ -11,6 +11,9 @@ const LOADS = 15;
 /** For how long frames are measured. */
 const WATCH_MS = 3_000;
 const SEEKS = 60;
+/** For how long saves are measured. A run that only plays is saved every five seconds. */
+const SAVING_MS = 30_000;
+const RELOADS = 5;
 const FRAMES_PER_MINUTE = 3_600;
 
 const HERE = { name: 'here', bitsPerSecond: Infinity, roundTripMs: 0, slowdown: 1, limitMs: 1_000 };
@@ -31,6 +34,7 @@ const PARTS = {
       .then(() => measureViews(100, 14)),
   large: measureLargeClusters,
   seeks: measureSeeks,
+  saving: measureSaving,
   memory: measureMemory,
 };
 
@@ -330,6 +334,60 @@ async function measureSeeks() {
   print('its link opens', performance.now() - start, 'ms', 10_000, `${link.length} characters ${notices}`);
 }
 
+/** What saving costs in a run of ten minutes, and how soon a reload shows that run. */
+async function measureSaving() {
+  const { page } = await openTab('ring/5');
+  await playFor(page, 10);
+  await speed(page, 1);
+
+  const { saves, frames } = await page.evaluate(timeSaves, SAVING_MS);
+  const total = saves.reduce((sum, ms) => sum + ms, 0);
+  const each = `${saves.length} saves, median ${percentile(saves, 0.5).toFixed(1)} ms`;
+  print('saving per frame, after 10 minutes', total / frames, 'ms', 0.5, each);
+
+  await page.addInitScript(timePicture);
+  const times = [];
+  for (let i = 0; i < RELOADS; i += 1) {
+    await page.reload({ waitUntil: 'commit' });
+    times.push(await page.evaluate(() => globalThis.pictureMs));
+    await live(page).waitFor();
+  }
+  const slowest = `at most ${Math.max(...times).toFixed(0)}`;
+  print('a reload shows its picture', percentile(times, 0.5), 'ms', 1_000, slowest);
+}
+
+/** Runs in the page: times each save, from the encoding of the run until the browser has it, and counts the frames. */
+async function timeSaves(watchMs) {
+  const saves = [];
+  let start = 0;
+  const { stringify } = JSON;
+  JSON.stringify = (value, ...options) => {
+    if (value?.tape) start = performance.now();
+    return stringify(value, ...options);
+  };
+  const { commit } = IDBTransaction.prototype;
+  IDBTransaction.prototype.commit = function () {
+    commit.call(this);
+    saves.push(performance.now() - start);
+  };
+
+  let frames = 0;
+  for (const end = performance.now() + watchMs; performance.now() < end; frames += 1) {
+    await new Promise(requestAnimationFrame);
+  }
+  return { saves, frames };
+}
+
+/** Runs in the page: the time from the start of the navigation until a frame shows the servers of a long run. */
+function timePicture() {
+  async function wait() {
+    const isLongRun = () => document.querySelector('.full')?.dataset.frame > 3_600;
+    while (!isLongRun() || !document.querySelector('.full [aria-label^="n2,"]')) await new Promise(requestAnimationFrame);
+    return performance.now();
+  }
+  globalThis.pictureMs = wait();
+}
+
 async function measureMemory() {
   for (const tab of ['ring/5', 'causal/6', 'raft/5']) {
     const times = await playAndSeek((await openTab(tab)).page, 60);
@@ -340,14 +398,19 @@ async function measureMemory() {
   }
 }
 
-/** Plays at the highest speed, and crashes or starts n4 in every minute. Returns the times of moves through that run. */
-async function playAndSeek(page, minutes) {
+/** Plays at the highest speed, and crashes or starts n4 in every minute. */
+async function playFor(page, minutes) {
   await speed(page, 64);
   for (let minute = 1; minute <= minutes; minute += 1) {
     await button(run(page), /^n4/).dispatchEvent('click');
     const frame = minute * FRAMES_PER_MINUTE;
     await page.waitForFunction((end) => document.querySelector('.full').dataset.frame >= end, frame, { polling: 100 });
   }
+}
+
+/** Plays a run, and returns the times of moves through it. */
+async function playAndSeek(page, minutes) {
+  await playFor(page, minutes);
   await button(page, 'Pause').click();
   await button(page, 'The last minute').click();
 
