@@ -41,7 +41,10 @@ fn the_reference_lists_all_metrics() {
         let text = cluster.nodes[0].get("/metrics").text();
         if text.contains("follower=\"n2\"") { Ok(()) } else { Err(text) }
     });
-    assert!(cluster.nodes[0].get("/metrics").header("content-type").starts_with("text/plain"));
+    let plain = cluster.nodes[0].get("/metrics");
+    assert!(plain.header("content-type").starts_with("text/plain"));
+    assert!(plain.text().contains("# TYPE kv_events_total counter\n"), "{}", plain.text());
+
     let accept = [("accept", "application/openmetrics-text;version=1.0.0,text/plain;q=0.5")];
     let answer = cluster.nodes[0].call("GET", "/metrics", &accept, b"").expect(200);
     assert!(answer.header("content-type").starts_with("application/openmetrics-text;"));

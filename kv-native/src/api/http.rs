@@ -16,6 +16,7 @@ pub(crate) mod origin_guard;
 pub(crate) mod own_cluster;
 pub(crate) mod page_files;
 pub(crate) mod query;
+pub(crate) mod scrape;
 pub(crate) mod server_list;
 pub(crate) mod server_sent_events;
 pub(crate) mod settings;

@@ -7,8 +7,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::header::CONTENT_TYPE;
-use axum::http::{Method, StatusCode, Uri};
+use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post, put};
 use axum::{Json, Router};
@@ -22,16 +21,15 @@ use super::remote::RemotePairs;
 use crate::api;
 use crate::api::compat::pairs;
 use crate::api::compat::pairs::Wanted;
-use crate::api::http::Failure;
 use crate::api::http::authentication::refuse_if_anonymous;
 use crate::api::http::names::PROXY;
 use crate::api::http::origin_guard::Guarded;
+use crate::api::http::{Failure, scrape};
 use crate::server::connections::{Handler, Peer};
 use crate::server::limits::{Claim, Class, Client};
 use crate::server::log::AuditLog;
 use crate::server::secure::Security;
 use crate::server::truncate;
-use crate::service::metrics;
 
 /// Answers the requests to a proxy.
 pub(super) fn handler(proxy: Arc<Proxy>) -> Handler {
@@ -103,11 +101,8 @@ async fn health(State(proxy): State<Arc<Proxy>>) -> Result<Response, Failure> {
 }
 
 /// The use of the proxy's limits, for Prometheus.
-async fn metrics(State(proxy): State<Arc<Proxy>>) -> Result<Response, Failure> {
-    let text = metrics::encode(proxy.connections.usage());
-    let text =
-        text.map_err(|_| Failure::new(Code::Internal, "the metrics could not be encoded"))?;
-    Ok(([(CONTENT_TYPE, metrics::MEDIA_TYPE)], text).into_response())
+async fn metrics(State(proxy): State<Arc<Proxy>>, headers: HeaderMap) -> Result<Response, Failure> {
+    scrape::answer(&headers, proxy.connections.usage())
 }
 
 /// Tells `kv backup` that it must ask the servers instead.

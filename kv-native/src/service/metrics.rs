@@ -15,27 +15,14 @@ use kv_core::model::status::{
 };
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{
-    DescriptorEncoder, EncodeGaugeValue, EncodeLabelValue, EncodeMetric, MetricEncoder, text,
+    DescriptorEncoder, EncodeGaugeValue, EncodeLabelValue, EncodeMetric, MetricEncoder,
 };
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
-use prometheus_client::registry::Registry;
 
 use super::status::{ServerStatus, Status};
 use crate::server::connections::ConnectionUsage;
 pub(crate) use measured::NodeMetrics;
-
-/// The media type of what [`encode`] returns.
-pub(crate) const MEDIA_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-
-/// The metrics of a node, or the limits of a proxy, in the OpenMetrics text format.
-pub(crate) fn encode(status: impl Collector) -> Result<String, fmt::Error> {
-    let mut registry = Registry::default();
-    registry.register_collector(Box::new(status));
-    let mut encoded = String::new();
-    text::encode(&mut encoded, &registry)?;
-    Ok(encoded)
-}
 
 // A proxy has no node, so it reports only its limits.
 impl Collector for ConnectionUsage {
