@@ -9,18 +9,16 @@ use std::collections::{BTreeMap, VecDeque};
 
 use kv_core::error::RequestError;
 use kv_core::id::{NodeId, RequestId};
-use kv_core::model::limit::Scale;
-use kv_core::model::release::Release;
-use kv_core::model::request::ReplyLimit;
 use kv_core::request::strong::{
     Action, Condition, Freshness, StrongReply, StrongRequest, WriteOperation,
 };
-use kv_core::request::{Reply, Request};
+use kv_core::request::{Reply, ReplyLimit, Request};
 use kv_core::storage::StoreOptions;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::time::{Micros, Mono, Now, Wall};
 use kv_core::{
     AccessRules, Boot, Bytes, Caller, ContextKey, Founding, Input, Node, Output, Placement,
+    Release, Scale,
 };
 
 type Result<T, E = Box<dyn std::error::Error>> = std::result::Result<T, E>;

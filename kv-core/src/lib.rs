@@ -50,6 +50,7 @@ pub use self::{
     io::{Boot, Founding, Input, Output},
     model::auth::{AccessRules, Caller, Identity},
     model::event::Event,
+    model::limit::Scale,
     model::message::{Envelope, Hello, Lane},
     model::release::{ClusterVersion, Release},
     model::ring::{Placement, sharding::ContextKey},
