@@ -45,6 +45,8 @@ use crate::{shell, workspace};
 pub(crate) fn wasm_command(program: &str) -> Result<Command> {
     let mut command = shell::command(program, workspace::root());
     command.env("CARGO_TARGET_DIR", workspace::wasm_target_folder()?);
+    // These are meant for native code, and would replace the flags for WebAssembly in `.cargo/config.toml`.
+    command.env_remove("RUSTFLAGS").env_remove("CARGO_ENCODED_RUSTFLAGS");
     Ok(command)
 }
 

@@ -40,7 +40,10 @@ pub(crate) fn build_generator(name: &str) -> Command {
 
 /// An npm command in a folder of the workspace.
 pub(crate) fn npm(folder: &str) -> Command {
-    shell::command("npm", &root().join(folder))
+    let mut npm = shell::command("npm", &root().join(folder));
+    // The variable is meant for the user's own programs. It would change what Vite builds and Vitest runs.
+    npm.env_remove("NODE_ENV");
+    npm
 }
 
 /// The metadata of the workspace's packages, as `cargo metadata` returns it.
