@@ -1,4 +1,4 @@
-# For a tag such as v0.2.0: builds kv with its page for each platform, publishes its image, and drafts a
+# For a tag such as v0.2.0: makes the packages, with a program for each platform, publishes the image, and drafts a
 # release with these files and the chart.
 name: release
 
@@ -19,15 +19,17 @@ jobs:
   containers:
     uses: ./.github/workflows/containers.yml
 
-  binary:
+  packages:
     strategy:
       matrix:
         include:
-          # A program needs a C library at least as new as the one that it was built with.
-          - { os: ubuntu-22.04, platform: linux-x86_64, options: --pgo }
-          - { os: ubuntu-22.04-arm, platform: linux-arm64, options: --pgo }
-          - { os: macos-15, platform: macos-arm64 }
+          # A program needs a C library at least as new as the one that it was built with, so Linux builds in Debian 12.
+          # The other packages are the same on all platforms, and are taken from the first.
+          - { os: ubuntu-24.04, container: "rust:1.95-bookworm", options: --pgo, files: "*" }
+          - { os: ubuntu-24.04-arm, container: "rust:1.95-bookworm", options: --pgo, files: "*.tar.gz" }
+          - { os: macos-15, files: "*.tar.gz" }
     runs-on: ${{ matrix.os }}
+    container: ${{ matrix.container }}
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
@@ -35,10 +37,11 @@ jobs:
         with:
           node-version: 22
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-      - run: cargo xtask dist ${{ matrix.options }}
+      - run: cargo xtask package ${{ matrix.options }}
         env:
           CARGO_PROFILE_RELEASE_DEBUG: "false"
       - name: Check the version, and play in an empty folder
+        shell: bash
         run: |
           kv=$PWD/target/dist/kv
           "$kv" --version | grep --fixed-strings --word-regexp "${GITHUB_REF_NAME#v}"
@@ -48,25 +51,24 @@ jobs:
           for address in 127.0.0.1:7700 127.0.0.1:7101/ready; do
             curl --fail --retry 6 --retry-all-errors --output response "$address"
           done
-      - run: tar -czf "kv-$GITHUB_REF_NAME-${{ matrix.platform }}.tar.gz" LICENSE -C target/dist kv
       - uses: actions/upload-artifact@v4
         with:
-          name: ${{ matrix.platform }}
-          path: kv-*.tar.gz
+          name: ${{ matrix.os }}
+          path: target/packages/${{ matrix.files }}
 
-  crates:
+  installations:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
           node-version: 22
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-      - run: cargo xtask package
+      - run: cargo xtask soak packages
 
   image:
-    needs: [test, containers, binary, crates]
+    needs: [test, containers, packages, installations]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     permissions:
@@ -99,8 +101,8 @@ jobs:
       - uses: actions/download-artifact@v5
         with:
           merge-multiple: true
-      - run: sha256sum kv-*gz >SHA256SUMS
-      - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes kv-*gz SHA256SUMS
+      - run: sha256sum kv* >SHA256SUMS
+      - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes kv* SHA256SUMS
         env:
           GH_REPO: ${{ github.repository }}
           GH_TOKEN: ${{ github.token }}

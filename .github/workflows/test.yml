@@ -24,7 +24,7 @@ jobs:
       matrix:
         os: [ubuntu-24.04, macos-15]
         # `quick` is lint and the quick tier. The others are the areas of the full tier.
-        part: [quick, core, sim, stage, unit, wasm, page, nodes, browser]
+        part: [quick, core, sim, stage, unit, wasm, page, js, nodes, browser]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 180
     steps:

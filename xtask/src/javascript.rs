@@ -1,6 +1,7 @@
 //! Builds and packs the JavaScript client, which contains the WASM package of the page.
 
 use std::fs;
+use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
@@ -24,13 +25,18 @@ pub(crate) fn pack() -> Result<()> {
     shell::step("build the WASM package", "the client's simulator", || {
         shell::run(wasm_pack.args(["--target", "web", "kv-wasm"]))
     })?;
+
+    let archive = pack_into(&workspace::target_folder()?.join("javascript"))?;
+    println!("\nInstall it with `npm install {}`", archive.display());
+    Ok(())
+}
+
+/// Builds the client around the present WASM package, and packs both into a folder. Returns the archive.
+pub(crate) fn pack_into(folder: &Path) -> Result<PathBuf> {
     build()?;
 
-    let folder = workspace::target_folder()?.join("javascript");
-    fs::create_dir_all(&folder)?;
+    fs::create_dir_all(folder)?;
     let mut npm = workspace::npm(FOLDER);
-    let archive = shell::output(npm.args(["pack", "--silent", "--pack-destination"]).arg(&folder))?;
-
-    println!("\nInstall it with `npm install {}`", folder.join(archive).display());
-    Ok(())
+    let name = shell::output(npm.args(["pack", "--silent", "--pack-destination"]).arg(folder))?;
+    Ok(folder.join(name))
 }

@@ -17,6 +17,7 @@ mod dist;
 mod javascript;
 mod lint;
 mod no_std;
+mod packages;
 mod page;
 mod play;
 mod protobuf;
@@ -55,12 +56,11 @@ enum Command {
         #[arg(long)]
         pgo: bool,
     },
-    /// Pack and check the crates kv-client, kv-core, kv-sim and kv-native, the last with the page.
-    Package {
-        /// Also upload them to the registry.
-        #[arg(long)]
-        publish: bool,
-    },
+    /// Make all packages in target/packages: the program, the crates, the npm archive and the wheel.
+    Package(packages::Options),
+    /// Build the page into a folder. `cargo install` does this through kv-native/build.rs.
+    #[command(hide = true)]
+    PageForInstall { folder: PathBuf },
     /// Build the JavaScript client with its simulator, and pack it into target/javascript.
     Javascript,
     /// Export the page as static files, for any file server and any path.
@@ -118,8 +118,9 @@ fn main() -> ExitCode {
     let outcome = match Args::parse().command {
         Command::Play => play::run(),
         Command::Install => dist::install(),
-        Command::Dist { pgo } => dist::build(pgo),
-        Command::Package { publish } => dist::package(publish),
+        Command::Dist { pgo } => dist::build(pgo).map(drop),
+        Command::Package(options) => packages::make(&options).map(drop),
+        Command::PageForInstall { folder } => dist::page_for_install(&folder),
         Command::Javascript => javascript::pack(),
         Command::Page { quick: true, .. } => page::build(page::Optimization::Quick).map(drop),
         Command::Page { folder, .. } => page::export(&folder),

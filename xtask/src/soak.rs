@@ -1,21 +1,22 @@
 //! `cargo xtask soak`: the checks that take too long for every change.
 //!
 //! It runs all tests at their full size, an upgrade from the earlier release, a long search in the simulator, and the
-//! fuzzer. Then it builds the published crates from their archives.
+//! fuzzer. Then it installs the packages of a release.
 //!
-//! An *area* is a part that can run alone. The command has all areas of `cargo xtask test`, and four of its own.
+//! An *area* is a part that can run alone. The command has all areas of `cargo xtask test`, and five of its own.
 
 use anyhow::Result;
 use clap::ValueEnum;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 
 use crate::test::{Area, Selection, Tier};
-use crate::{dist, setup, shell, sim, upgrade, workspace};
+use crate::{packages, setup, shell, sim, upgrade, workspace};
 
 // The areas that only this command has. The function `areas` describes them.
 const UPGRADE: &str = "upgrade";
 const SEARCH: &str = "search";
 const FUZZ: &str = "fuzz";
+const PACKAGES: &str = "packages";
 const CONTAINERS: &str = "containers";
 
 /// Options of `cargo xtask soak`.
@@ -24,7 +25,7 @@ pub(crate) struct Options {
     /// Run only this area
     #[arg(value_parser = areas())]
     area: Option<String>,
-    /// Run only the tests whose names contain this text, or only this fuzz target or part of `containers`
+    /// Run only the tests whose names contain this text, or only this fuzz target or part of `packages` or `containers`
     filter: Option<String>,
     /// How long each fuzz target runs
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
@@ -50,8 +51,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             upgrade::run()?;
             sim::attack_clusters(sim::SEEDS)?;
             fuzz(None, options.fuzz_seconds)?;
-            // The crates are only packed and built, not published.
-            dist::package(false)?;
+            packages::test(None)?;
             if options.docker.is_some() || options.kubernetes.is_some() {
                 return containers(options);
             }
@@ -59,6 +59,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             Ok(())
         }
         Some(CONTAINERS) => containers(options),
+        Some(PACKAGES) => packages::test(filter),
         Some(UPGRADE) => upgrade::run(),
         Some(SEARCH) => sim::attack_clusters(sim::SEEDS).map(drop),
         Some(FUZZ) => fuzz(filter, options.fuzz_seconds),
@@ -73,13 +74,15 @@ fn areas() -> PossibleValuesParser {
         .help("The decoders of files, messages, WebSockets and share links");
     let search = PossibleValue::new(SEARCH).help("Attacks on 20,000 simulated clusters");
     let upgrade = PossibleValue::new(UPGRADE).help("A rolling upgrade from the earlier release");
+    let packages = PossibleValue::new(PACKAGES)
+        .help("Each package and each git URL, installed in an empty home folder");
     let containers = PossibleValue::new(CONTAINERS)
         .help("The image, Compose, systemd and the chart on real engines");
 
     Area::value_variants()
         .iter()
         .filter_map(Area::to_possible_value)
-        .chain([upgrade, search, fuzz, containers])
+        .chain([upgrade, search, fuzz, packages, containers])
         .into()
 }
 

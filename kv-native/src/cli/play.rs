@@ -286,7 +286,7 @@ fn check_port(host: &str, port: u16) -> Result<(), Exit> {
 
 fn page_lines(args: &PlayArgs, console: Option<u16>) -> String {
     let Some(console) = console else {
-        return "  The page    is missing from this build; cargo xtask play and cargo xtask install add it\n".into();
+        return "  The page    is missing from this build; with Node.js, cargo install and cargo xtask play add it\n".into();
     };
     let from = args.page.as_ref().map(|folder| format!("  (from {})", folder.display()));
     format!(

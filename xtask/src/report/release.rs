@@ -48,7 +48,10 @@ pub(super) const PARTS: [Part; 16] = [
                and system calls fail. No acknowledged write is lost, and `strong` stays linearizable.",
     },
     Part { arguments: "compat", does: "Programs that were written for etcd work with kv." },
-    Part { arguments: "package", does: "The four crates build from their archives." },
+    Part {
+        arguments: "soak packages",
+        does: "Each package and each git URL is installed in an empty home folder, and runs its first example.",
+    },
 ];
 
 impl Part {

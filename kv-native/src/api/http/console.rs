@@ -19,7 +19,7 @@ use super::page_files::PageFiles;
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; img-src 'self' data:; \
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-const NO_CONSOLE_MESSAGE: &str = "This build of kv has no console. `cargo xtask install` adds it, and needs Node.js.\n\
+const NO_CONSOLE_MESSAGE: &str = "This build of kv has no console. `cargo install` and `cargo xtask install` add it, and need Node.js.\n\
     `kv status` shows the same findings.\n";
 
 /// The routes of the console, and the redirects that lead to it.
