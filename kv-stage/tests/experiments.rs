@@ -44,6 +44,18 @@ fn an_experiment_leaves_the_cables_as_the_reader_has_left_them() {
 }
 
 #[test]
+fn an_experiment_restores_its_setting_once_enough_servers_run_again() {
+    let mut tape = one_key(3);
+    tape.give("experiment lose_writes", 500);
+    assert_eq!(value(&slider(&tape, "hinted_handoff")), 0);
+
+    tape.give("crash n1; crash n2; crash n3", 6_000);
+    tape.give("power n1", 1_000);
+    tape.give("power n2; power n3", 6_000);
+    assert_eq!(value(&slider(&tape, "hinted_handoff")), 1, "{}", tape.story());
+}
+
+#[test]
 fn an_experiment_adds_its_cuts_to_those_of_the_reader() {
     let mut tape = one_key(3);
     tape.give("partition n1; experiment cut_follower", 300);

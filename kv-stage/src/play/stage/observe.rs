@@ -107,6 +107,7 @@ impl Stage {
         }
 
         self.observe_members();
+        self.undo_overdue();
         let commit = self.commits.follow(&self.cluster);
         self.tell(commit);
         self.run_checkers();

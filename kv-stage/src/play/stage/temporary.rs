@@ -22,6 +22,8 @@ type Link = (u16, u16);
 pub(super) struct TemporaryChanges {
     /// What each change still owns, the latest last. An experiment that interrupts another one also ends first.
     owned: Vec<Owned>,
+    /// The settings that `undo` has yet to take back, because too few nodes were awake to change them.
+    overdue: Vec<Owned>,
     /// How many of the world's actions have been looked at.
     actions_seen: usize,
 }
@@ -47,7 +49,7 @@ impl TemporaryChanges {
     /// Gives up what the actions since the last call have changed. Must be called after each command.
     pub(super) fn follow(&mut self, world: &World) {
         let first_new = mem::replace(&mut self.actions_seen, world.actions().len());
-        for owned in &mut self.owned {
+        for owned in self.owned.iter_mut().chain(&mut self.overdue) {
             for timed in &world.actions()[first_new..] {
                 owned.yield_to(&timed.action);
             }
@@ -119,8 +121,35 @@ impl Stage {
             return refuse("there is nothing to undo; `undo` ends what `temporarily` has begun");
         };
 
+        self.take_back(owned)
+    }
+
+    /// Takes back the settings that were left changed, once that is possible. Must be called in each frame.
+    pub(super) fn undo_overdue(&mut self) {
+        if self.temporary.overdue.is_empty() || !self.is_majority_awake() {
+            return;
+        }
+
+        self.temporary.follow(&self.cluster.world);
+        for owned in mem::take(&mut self.temporary.overdue) {
+            if let Ok(claim) = self.take_back(owned) {
+                self.tell(claim);
+            }
+        }
+    }
+
+    fn is_majority_awake(&self) -> bool {
+        let awake = self.cluster.nodes().filter(|node| self.cluster.is_awake(*node)).count();
+        2 * awake > self.cluster.nodes().count()
+    }
+
+    fn take_back(&mut self, owned: Owned) -> Result<Option<Claim>, ActionRefused> {
         match owned {
             Owned::Nothing => Ok(None),
+            Owned::Setting { .. } if !self.is_majority_awake() => {
+                self.temporary.overdue.push(owned);
+                Ok(None)
+            }
             Owned::Setting { slider, before } => {
                 self.pins.move_unless_pinned(&mut self.cluster, &mut self.members, slider, before)
             }
