@@ -61,9 +61,7 @@ impl Claim {
             Self::Moved { moved: 0, .. } => "the change ended: no key needed a new copy".into(),
             Self::Shardless(nodes) => {
                 let servers = with_verb(nodes, "is", "are");
-                format!(
-                    "{servers} in no shard, and will get keys only when the shard count changes"
-                )
+                format!("{servers} in no shard, and will get keys only after joining one")
             }
             Self::Moved { moved, keys } => {
                 format!("the move ended: {moved} of {} moved", count(*keys, "key"))

@@ -121,6 +121,8 @@ fn the_space_time_diagram_of_raft_shows_entries_under_load_and_then_the_election
     while !tape.story().contains("became the leader") {
         tape.wait(100);
     }
+    // The entries of the new leader must not displace its election.
+    tape.wait(3_000);
     assert_has(&words(&tape), "may I run? … go ahead … vote for me … my vote");
     assert_eq!(diagram!(tape, SpaceTime, 0).bands[0].label, "off");
 }

@@ -445,10 +445,7 @@ fn the_clients_reach_the_highest_load() {
 fn a_server_that_joins_the_causal_shards_is_said_to_be_in_none_until_they_change() {
     let mut tape = tab(Keyspace::Causal, 1);
     let scene = tape.give("add", 8_000);
-    assert_has(
-        &said(&scene),
-        "n7 is in no shard, and will get keys only when the shard count changes.",
-    );
+    assert_has(&said(&scene), "n7 is in no shard, and will get keys only after joining one.");
     assert_eq!(scene.picture.servers[6].note, "in no shard");
 
     let scene = tape.give("slide shards 3", 6_000);

@@ -167,7 +167,7 @@
       <p>
         {addedName} is a member now.
         {#if kind === 'add' && membersInNoShard(latest.topology).includes(addedName)}
-          It is in no shard of causal, and stores none of those keys until you reshard.
+          It is in no shard of causal, and stores none of those keys until it joins one, as it does if you reshard.
         {/if}
       </p>
     {/if}

@@ -7,27 +7,35 @@ use std::collections::VecDeque;
 
 use kv_core::model::message::Message;
 use kv_core::model::message::raft::{Appended, RaftBody};
+use kv_core::model::time::Mono;
 use kv_sim::{InFlight, World};
 
 use crate::run::cluster::Cluster;
 use crate::run::labels::{ShownMessage, election_word};
 use crate::scene::{Tone, Word};
 
-/// How many messages are kept: enough for an election among five voters, and a few entries after it.
-const MESSAGES_MAX: usize = 60;
+/// How many messages of each kind are kept: enough for an election among five voters.
+const MESSAGES_MAX: usize = 40;
 
 #[derive(Clone, Default)]
-pub(crate) struct RaftTraffic(VecDeque<ShownMessage>);
+pub(crate) struct RaftTraffic {
+    /// Votes and refused entries. They are kept apart, or the entries of one second would displace an election.
+    notable: VecDeque<ShownMessage>,
+    routine: VecDeque<ShownMessage>,
+}
 
 impl RaftTraffic {
-    /// The messages, oldest first.
+    /// The messages, in no particular order.
     pub(crate) fn messages(&self) -> impl Iterator<Item = &ShownMessage> {
-        self.0.iter()
+        self.notable.iter().chain(&self.routine)
     }
 
-    /// Whether earlier messages may have been forgotten.
-    pub(crate) fn is_forgetting(&self) -> bool {
-        self.0.len() == MESSAGES_MAX
+    /// Since when all notable messages are known, if earlier ones may have been forgotten.
+    pub(crate) fn known_since(&self) -> Option<Mono> {
+        if self.notable.len() < MESSAGES_MAX {
+            return None;
+        }
+        self.notable.front().map(|oldest| oldest.info.sent)
     }
 
     /// Keeps a message if it has entries or votes of the shown group, or answers them.
@@ -37,15 +45,16 @@ impl RaftTraffic {
         let mut parts = batch.iter().filter(|part| part.group == group);
         let Some(word) = parts.find_map(|part| word_for(&part.body)) else { return };
 
-        if self.is_forgetting() {
-            self.0.pop_front();
+        let kept = if word.tone == Tone::Routine { &mut self.routine } else { &mut self.notable };
+        if kept.len() == MESSAGES_MAX {
+            kept.pop_front();
         }
-        self.0.push_back(ShownMessage { info: info.clone(), word });
+        kept.push_back(ShownMessage { info: info.clone(), word });
     }
 
     /// Notes which messages were lost or delayed on their way.
     pub(super) fn refresh(&mut self, world: &World) {
-        for message in &mut self.0 {
+        for message in self.notable.iter_mut().chain(&mut self.routine) {
             if message.info.arrives >= world.now() {
                 message.refresh(world);
             }

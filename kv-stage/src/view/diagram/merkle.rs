@@ -115,7 +115,7 @@ pub(super) fn merkle(run: &RunState<'_>, focus: &Focus) -> Merkle {
     let node = trees.node;
     let peers = trees.peers();
     let peer = trees.choose_peer(&peers, focus.peer, patient);
-    let Some(peer) = peer.filter(|_| has_known_trees(cluster, node)) else {
+    let (Some(peer), true) = (peer, has_known_trees(cluster, node)) else {
         return Merkle { nodes: (node, node), ..Merkle::default() };
     };
 

@@ -89,14 +89,10 @@ pub(super) fn space_time(run: &RunState<'_>) -> SpaceTime {
         _ => story.began(),
     };
 
-    // A whole cluster keeps the other messages of its Raft group apart, and forgets those sooner.
+    // A whole cluster keeps the other messages of its Raft group apart. Of the routine ones, only the latest show.
     if cluster.shown_group_id().is_some() {
         let traffic = &run.messages.raft_traffic;
-        if let Some(oldest) = traffic.messages().next()
-            && traffic.is_forgetting()
-        {
-            since = since.max(oldest.info.sent);
-        }
+        since = since.max(traffic.known_since().unwrap_or(since));
         messages.extend(traffic.messages());
         messages.retain(|message| message.info.sent >= since);
     }
