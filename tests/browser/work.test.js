@@ -57,6 +57,10 @@ test('a reload returns to the moment that was shown, with all branches', async (
   await expect(page.getByLabel('Speed', { exact: true })).toHaveValue('4');
 
   await button(page, 'Pause').click();
+  const history = await live(page).locator('.plot .area').first().getAttribute('d');
+  await reload(page);
+  await expect(live(page).locator('.plot .area').first()).toHaveAttribute('d', history);
+
   await page.getByRole('slider', { name: 'Position in the run' }).press('Home');
   await expect(live(page)).toHaveAttribute('data-frame', '0');
   await crash(page, 'n3');
@@ -251,7 +255,12 @@ test('homework stays with its student, whatever they press', async ({ page, open
 
   await open(link);
   await expect(goal(page)).toContainText('0 moves');
-  await giveName(page, 'Ann');
+  await page.getByLabel('Your name').fill('ann');
+  await page.keyboard.press('Enter');
+  await expect(goal(page)).toContainText('1 move');
+
+  await page.goto(`${server.url}manual/`);
+  await page.goBack();
   await expect(goal(page)).toContainText('1 move');
 });
 

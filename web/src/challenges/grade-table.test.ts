@@ -82,6 +82,14 @@ test.each([
   ]);
 });
 
+test('a link without a name on its line joins the student whom the list names in another way', () => {
+  const lines: Line[] = [
+    { name: 'Lee, Ann', madeFor: 'Ann Lee' },
+    { name: '', madeFor: 'Ann Lee', challenge: 'B' },
+  ];
+  expect(verdictsOf(lines)).toEqual(['Lee, Ann: solved']);
+});
+
 test('lines without any name are not merged, not even with a student of their label', () => {
   const lines: Line[] = [{ name: '' }, { name: '', result: 'not solved' }, { name: 'Line 2' }];
   expect(verdictsOf(lines)).toEqual(['Line 1: solved', 'Line 2: not solved', 'Line 2: solved']);

@@ -34,7 +34,8 @@ export interface Table {
 /** The most other students that the reason for a flag names. */
 const RIVALS_NAMED_MAX = 3;
 
-export function tabulate(links: Graded[]): Table {
+export function tabulate(listed: Graded[]): Table {
+  const links = withNamesOfOwners(listed);
   const claims = links.filter((link) => link.challenge && fitOfLine(link) !== 'other');
   const claimsByWork = groupBy(claims, workOf);
   const rows = links.map((link) => rowOf(link, claimsByWork.get(workOf(link)) ?? []));
@@ -42,6 +43,20 @@ export function tabulate(links: Graded[]): Table {
   const challenges = [...new Set(rows.map(({ challenge }) => challenge).filter(Boolean))];
   const students = [...groupBy(rows, studentKeyOf).values()].map((own) => studentWith(own, challenges));
   return { challenges, students, rows };
+}
+
+/** Gives a line without a name that of its student, if the list writes this in one way, as in "Lee, Ann". */
+function withNamesOfOwners(links: Graded[]): Graded[] {
+  const owned = links.filter((link) => link.name && link.madeFor && ['same', 'listed'].includes(fitOfLine(link)));
+  const ownedByWork = groupBy(owned, workOf);
+
+  return links.map((link) => {
+    if (link.name) return link;
+
+    const owners = groupBy(ownedByWork.get(workOf(link)) ?? [], studentKeyOf);
+    const [lines] = owners.values();
+    return owners.size === 1 ? { ...link, name: lines![0]!.name } : link;
+  });
 }
 
 /** `claims` has all links of the list that may be the same person's work as this one. */

@@ -13,6 +13,7 @@
  */
 import type { Core } from 'kv-wasm';
 import { Game } from '../challenges/game.svelte';
+import { keyOf } from '../challenges/names';
 import { withoutSpoilers, unpackSolution, emptySolution, type Submitted } from '../challenges/solution';
 import type { Keeper } from '../saved/keeper.svelte';
 import { Simulated } from '../source/simulated';
@@ -58,7 +59,7 @@ function placeOf(address: RunAddress, fragment: string): string {
 function placeOfChallenge(fragment: string): string {
   // Until a student has given a name, homework must not show what somebody else has done.
   if (isHomework() && !student) return '';
-  return `${fragment} ${student}`;
+  return `${fragment} ${keyOf(student)}`;
 }
 
 /** Opens a figure whose first scene is known, so that it can be drawn and used while the core is still loading. */
