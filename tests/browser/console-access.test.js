@@ -181,6 +181,12 @@ test('an edit survives an expired login, and Log out asks before it is lost', as
   await logIn(page, 'admin', PASSWORD);
   await expect(field(page, 'Value')).toHaveValue('my draft');
 
+  await page.route('**/v1/cluster', (route) => route.fulfill(expired), { times: 1 });
+  await logIn(page, '', 'another-token');
+  await button(page, 'Cancel').click();
+  await logIn(page, 'admin', PASSWORD);
+  await expect(field(page, 'Value')).toHaveValue('my draft');
+
   for (const name of ['Log out', 'Discard']) await button(page, name).click();
   await logIn(page, 'admin', PASSWORD);
   await expect(field(page, 'Prefix or key')).toBeVisible();

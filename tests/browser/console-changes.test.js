@@ -80,6 +80,7 @@ test('the editor shows, keeps and changes lifetimes', async ({ page, machine }) 
     await button(page, TABS[keyspace]).click();
     await openKey(page, 'session');
     await expect(field(page, 'Lifetime').locator(':checked')).toContainText('expires at');
+    await expect(field(page, 'Lifetime')).toBeInViewport();
     await putAndWait('kept');
     expect(Math.round((await minutesLeft(keyspace, 'session')) / 10)).toBe(6);
 

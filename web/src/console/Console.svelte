@@ -14,10 +14,12 @@
   import Toolbar from '../playground/Toolbar.svelte';
   import { count } from '../state/format';
   import { tabAddress, TABS, type Tab } from '../state/tabs';
+  import type { Login } from './api';
   import { Cluster } from './cluster.svelte';
   import ClusterStage from './ClusterStage.svelte';
   import ClusterViews, { type ViewName } from './ClusterViews.svelte';
   import Confirmation from './Confirmation.svelte';
+  import { confirmation } from './confirmation.svelte';
   import { textOf } from './format';
   import { handOf } from './hand';
   import Inspector from './Inspector.svelte';
@@ -128,6 +130,15 @@
     void attempt.run(() => cluster.startNode());
   }
 
+  /** A new token may be somebody else's, so the question names no key. */
+  async function logIn(login: Login) {
+    const losesEdit = openKeys.hasUnsavedEdit && (login.user || login.token) !== user;
+    const text = 'An edit of the last login has not been stored. It is kept only for the same user name or token.';
+    if (losesEdit && !(await confirmation.ask({ title: 'Discard the edit?', text, action: 'Discard' }))) return;
+
+    await cluster.connect(login);
+  }
+
   async function logOut() {
     if (await openKeys.mayDiscardAll()) await cluster.connect(null);
   }
@@ -221,7 +232,7 @@
 {/snippet}
 
 {#snippet waiting()}
-  <LoginOrHelp {cluster}><ReportButtons {cluster} page={siteAddress} /></LoginOrHelp>
+  <LoginOrHelp {cluster} connect={logIn}><ReportButtons {cluster} page={siteAddress} /></LoginOrHelp>
 {/snippet}
 
 <div class="app console" class:editing={view === 'Keys'}>

@@ -9,7 +9,13 @@
   import { handOf } from './hand';
   import AttemptError from './AttemptError.svelte';
 
-  const { cluster, children }: { cluster: Cluster; children: Snippet } = $props();
+  interface Props {
+    cluster: Cluster;
+    /** Connects with the login that the user has entered. */
+    connect: (login: Login) => Promise<void>;
+    children: Snippet;
+  }
+  const { cluster, connect, children }: Props = $props();
   const attempt = new Attempt();
   let user = $state('');
   let password = $state('');
@@ -39,7 +45,7 @@
 
   function logIn(event: SubmitEvent) {
     event.preventDefault();
-    void attempt.run(async () => cluster.connect(await enteredLogin()));
+    void attempt.run(async () => connect(await enteredLogin()));
   }
 
   async function enteredLogin(): Promise<Login> {

@@ -22,14 +22,19 @@
     if (shards !== undefined) all.push(['members', 'reshard', String(shards)]);
     return all;
   });
+
+  /** A change that was sent cannot be taken back, and its error must not get lost. */
+  function cancel() {
+    if (!settings.isApplying) settings.cancel();
+  }
 </script>
 
-<section class="panel" aria-label="Consequences" {@attach layer(() => settings.cancel())}>
+<section class="panel" aria-label="Consequences" {@attach layer(cancel)}>
   <header><h2>{changes.map(([name, value]) => describe(name, value)).join(', ')}</h2></header>
   {#each proposal.losses as loss (loss)}<p class="problem">{loss}</p>{/each}
   <div class="row">
     <button class="main" disabled={attempt.isBusy} onclick={() => settings.applyProposal()}>Apply</button>
-    <button class="plain-button" onclick={() => settings.cancel()}>Cancel</button>
+    <button class="plain-button" disabled={settings.isApplying} onclick={cancel}>Cancel</button>
     {#if !attempt.isBusy && !attempt.error}<span class="hint">Nothing has changed yet.</span>{/if}
   </div>
   <AttemptError {attempt} />

@@ -12,8 +12,7 @@ import { duration, perSecond } from './format';
 import type { Keyspace } from './keys';
 import { scopeOf } from './request-sentences';
 import { forKeyspace, type Sample } from './samples';
-
-const SERVERS_PER_SHARD_MIN = 2;
+import { SERVERS_PER_SHARD_MIN } from './settings.svelte';
 
 const plain = (text: string): Word => ({ text, tone: 'plain' });
 

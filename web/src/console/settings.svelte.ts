@@ -42,7 +42,7 @@ export interface Proposal {
  * a report has the value, because another user may have replaced it by then.
  */
 const UNCONFIRMED_MS = 5_000;
-const SERVERS_PER_SHARD_MIN = 2;
+export const SERVERS_PER_SHARD_MIN = 2;
 
 export class Settings implements Adjuster {
   readonly isLive = true;
@@ -50,6 +50,8 @@ export class Settings implements Adjuster {
   /** Whether a change is under way, and why the last one has failed. */
   readonly attempt = new Attempt();
   proposal = $state.raw<Proposal | null>(null);
+  /** Whether the proposal has been sent, and has no answer yet. */
+  isApplying = $state(false);
   /** The changes that were sent, oldest first, and that the reports may not show yet. */
   #unconfirmed = $state.raw<Values[]>([]);
 
@@ -114,7 +116,12 @@ export class Settings implements Adjuster {
     if (!proposal) return;
 
     void this.attempt.run(async () => {
-      await this.apply(proposal.values);
+      this.isApplying = true;
+      try {
+        await this.apply(proposal.values);
+      } finally {
+        this.isApplying = false;
+      }
       if (this.proposal === proposal) this.proposal = null;
     });
   }
