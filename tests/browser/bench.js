@@ -382,7 +382,8 @@ async function timeSaves(watchMs) {
 function timePicture() {
   async function wait() {
     const isLongRun = () => document.querySelector('.full')?.dataset.frame > 3_600;
-    while (!isLongRun() || !document.querySelector('.full [aria-label^="n2,"]')) await new Promise(requestAnimationFrame);
+    while (!isLongRun() || !document.querySelector('.full [aria-label^="n2,"]'))
+      await new Promise(requestAnimationFrame);
     return performance.now();
   }
   globalThis.pictureMs = wait();

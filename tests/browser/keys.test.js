@@ -1,5 +1,5 @@
 /** Keys and clicks do what they seem to. */
-import { button, expect, figure, live, more, output, pause, run, shows, test } from './fixtures.js';
+import { button, enter, expect, figure, live, more, output, pause, run, shows, test } from './fixtures.js';
 
 const SMALL_RING = '#play/ring/3/2a';
 const prompt = (page) => page.getByLabel('Command', { exact: true });
@@ -22,6 +22,30 @@ test('what is typed in the playground goes to the prompt, and is no key of a pre
   await expect(prompt(page)).toBeFocused();
   await expect(prompt(page)).toHaveValue('b.');
   await expect(live(page)).toHaveAttribute('data-frame', frame);
+});
+
+test('the arrow keys return to the line that was being typed', async ({ page, open }) => {
+  await open(SMALL_RING);
+  await enter(page, 'kv get tea');
+  await prompt(page).fill('kv put half');
+  for (const key of ['ArrowDown', 'ArrowUp']) await page.keyboard.press(key);
+  await expect(prompt(page)).toHaveValue('kv get tea');
+  await page.keyboard.press('ArrowDown');
+  await expect(prompt(page)).toHaveValue('kv put half');
+});
+
+test('a long answer that Escape has put away stays away while the run goes on', async ({ page, open }) => {
+  await open(SMALL_RING);
+  const commandLine = page.getByRole('region', { name: 'Command line' });
+  await enter(page, 'kv help');
+  await expect(commandLine).toHaveClass(/grown/);
+  await prompt(page).blur();
+  await page.keyboard.press('Escape');
+
+  const frameNow = async () => Number(await run(page).getAttribute('data-frame'));
+  const dismissed = await frameNow();
+  await expect.poll(frameNow).toBeGreaterThan(dismissed + 120);
+  await expect(commandLine).not.toHaveClass(/grown/);
 });
 
 test('the first Tab leads to the command line', async ({ page, open }) => {

@@ -48,6 +48,8 @@
   /** The lines that were entered, and the index of the one that the arrow keys have recalled. */
   const enteredLines: string[] = [];
   let recalledIndex = 0;
+  /** What was at the prompt before the arrow keys recalled a line. */
+  let unsentLine = '';
 
   // The props may be set anew in every frame, but a derived value notifies its readers only if it has changed.
   // So the effects below run only for new output, and the reader can scroll back while the run goes on.
@@ -118,9 +120,10 @@
     if (step === undefined) return;
 
     event.preventDefault();
-    // The index `enteredLines.length`, one past the latest entry, stands for an empty line.
+    // The index `enteredLines.length`, one past the latest entry, stands for the line that is being typed.
+    if (recalledIndex === enteredLines.length) unsentLine = line;
     recalledIndex = Math.min(Math.max(recalledIndex + step, 0), enteredLines.length);
-    setLine(enteredLines[recalledIndex] ?? '');
+    setLine(enteredLines[recalledIndex] ?? unsentLine);
   }
 
   function useExample(example: string) {
