@@ -466,6 +466,20 @@ fn a_fast_clock_makes_requests_time_out_early_and_a_slow_one_late() {
 }
 
 #[test]
+fn slow_links_make_no_clock_look_wrong() {
+    let latency = Micros::from_millis(1_200);
+    let network =
+        NetworkConfig { latency_min: latency, latency_max: latency, ..NetworkConfig::default() };
+    let mut world = after_seconds(3, SimConfig { nodes: 3, ..SimConfig::default() });
+    world.act(Action::Network(network)).unwrap();
+    world.run_until(Mono(40 * SECOND), u64::MAX);
+
+    for node in 0..3 {
+        assert_eq!(world.view(node).unwrap().clock_error_ms, None);
+    }
+}
+
+#[test]
 fn an_invalid_configuration_is_refused_with_a_reason() {
     let base = SimConfig::default();
     let settings = vec![(Setting::WriteQuorum, 9)];

@@ -13,6 +13,7 @@
 //! | ip, ps | `test --full` | simulate several machines, and measure memory | Debian |
 //! | Prometheus | `test --full` | tests the metrics, the alerts and the dashboard | Debian |
 //! | LibreOffice Calc | `test --full` | opens the grades that the page exports | Debian |
+//! | OpenSSL | `test --full` | makes a certificate for the browser | Debian |
 //! | Python packages | `test --full` | test the APIs with independent clients | PyPI |
 //! | cargo-fuzz | `soak` | runs the fuzz targets | crates.io |
 //!
@@ -83,6 +84,14 @@ pub(crate) fn ensure_curl() -> Result<()> {
         return Ok(());
     }
     shell::step("install curl", "tests follow the manual", || apt::install(&["curl"]))
+}
+
+/// Finds or installs OpenSSL's program.
+pub(crate) fn ensure_openssl() -> Result<()> {
+    if shell::find(&["openssl"]).is_some() {
+        return Ok(());
+    }
+    shell::step("install openssl", "a test makes certificates", || apt::install(&["openssl"]))
 }
 
 /// Finds or installs LibreOffice Calc, whose program is `soffice`.

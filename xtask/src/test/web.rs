@@ -22,6 +22,7 @@ pub(super) fn install(selection: &Selection<'_>) -> Result<()> {
     }
     if selection.has(&[Area::Browser]) && selection.tier != Tier::Quick {
         setup::ensure_spreadsheet()?;
+        setup::ensure_openssl()?;
     }
     if selection.has(&[Area::Wasm]) && selection.tier != Tier::Quick {
         browser::chromium()?;
