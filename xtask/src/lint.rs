@@ -1,41 +1,47 @@
-//! `cargo xtask lint`: the checks that run no test, beginning with the cheap ones.
+//! `cargo xtask lint`: the checks that run no test, for every language of the project.
+//!
+//! `rust.rs` has the checks that Cargo runs, and `linters.rs` those of the other languages. The folder `xtask/lint` has
+//! the versions and the rules of the linters, and the list of the old files that they leave out (`exempt.rs`).
+
+mod exempt;
+mod language;
+mod linters;
+mod rust;
+#[cfg(all(test, unix))]
+mod tests;
+
+use std::path::PathBuf;
 
 use anyhow::Result;
 
-use crate::{shell, tidy, workspace};
+use crate::page::{self, Optimization};
+use crate::{setup, shell, tidy, workspace};
+use linters::Project;
 
-/// Runs all checks, and stops at the first failure.
+/// Runs all checks, beginning with those that compile nothing.
 pub(crate) fn run() -> Result<()> {
-    shell::step("check the formatting", "`cargo fmt --all` fixes it", || {
-        shell::run(workspace::cargo().args(["fmt", "--all", "--check"]))
-    })?;
-    shell::step("run tidy", "it checks the project's own rules", tidy::run)?;
+    // Installing mostly waits for downloads, so the first checks run meanwhile.
+    let (checked, python) = shell::side_by_side(check_text, install);
+    checked?;
+    let project = Project::new(workspace::root(), &exempt::paths(), python?)?;
 
-    shell::step("run clippy", "every warning counts as an error", || {
-        let arguments = ["clippy", "--workspace", "--all-targets", "--", "--deny", "warnings"];
-        shell::run(workspace::cargo().args(arguments))
-    })?;
-
-    shell::step("build the API docs", "every link in a comment must work", || {
-        let arguments = ["doc", "--workspace", "--no-deps", "--document-private-items"];
-        // Readers have the sources, so the docs of public items may link to private ones.
-        let flags = "--cfg internals --deny warnings --allow rustdoc::private-intra-doc-links";
-        shell::run(workspace::cargo().args(arguments).env("RUSTDOCFLAGS", flags))
-    })?;
-
-    shell::step("check the fuzz targets", "no test compiles them", || {
-        check("kv-core/fuzz", &["--no-default-features"])
-    })?;
-    shell::step("check the benchmarks", "no test compiles them", || check("bench", &[]))
+    // svelte-check reads the types of the WASM package. The quick tests use this same build, and do not repeat it.
+    page::build_beside(Optimization::Quick, rust::check_code, || linters::run_all(&project))
 }
 
-/// Checks that packages of another workspace compile.
-fn check(folder: &str, arguments: &[&str]) -> Result<()> {
-    let mut cargo = shell::command("cargo", &workspace::root().join(folder));
-    // In the same build folder and with the same profile, many dependencies have been checked already.
-    cargo.args(["check", "--locked", "--target-dir"]).arg(workspace::target_folder()?);
-    for setting in ["debug=false", "lto='off'", "build-override.debug-assertions=false"] {
-        cargo.arg(format!("--config=profile.dev.{setting}"));
-    }
-    shell::run(cargo.args(arguments))
+/// Installs the linters that are missing, and returns the interpreter of Python that has ruff and mypy.
+pub(crate) fn install() -> Result<PathBuf> {
+    setup::check_node()?;
+    setup::ensure_shellcheck()?;
+    let python = setup::ensure_python_linters()?;
+    setup::install_packages(linters::FOLDER)?;
+    setup::install_packages("web")?;
+    Ok(python)
+}
+
+/// Runs the checks that need neither a build nor a linter.
+fn check_text() -> Result<()> {
+    shell::step("check the list of exempt files", "it may only shrink", exempt::check)?;
+    rust::check_formatting()?;
+    shell::step("run tidy", "it checks the project's own rules", tidy::run)
 }

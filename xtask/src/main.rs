@@ -78,7 +78,7 @@ enum Command {
     Test(test::Options),
     /// Run the tests with all their seeds, variants and data, and then the fuzzer.
     Soak(soak::Options),
-    /// Check formatting, tidy, clippy and docs, and that the fuzz targets and benchmarks compile.
+    /// Check the formatting, lints and types of every language, tidy, and the API docs.
     Lint,
     /// Check the project's own rules for its code.
     Tidy,

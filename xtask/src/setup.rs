@@ -8,6 +8,9 @@
 //! | the WASM target | `play` | the page runs the core as WebAssembly | rustup |
 //! | wasm-bindgen | `test` | runs the WASM tests | crates.io |
 //! | Chromium, curl | `test` | use the page, and follow the manual | Debian |
+//! | ESLint | `lint` | checks TypeScript, Svelte and JavaScript | npm |
+//! | ruff, mypy | `lint` | check Python | PyPI |
+//! | shellcheck | `lint` | checks shell scripts | Debian |
 //! | wasm-opt | `install` | makes the WASM package small | npm (`binaryen`) |
 //! | wasm-pack, ChromeDriver | `test --full` | build and test the WASM package | crates.io, Debian |
 //! | ip, ps | `test --full` | simulate several machines, and measure memory | Debian |
@@ -37,9 +40,9 @@ use anyhow::{Context, Result};
 
 pub(crate) use node::{check as check_node, install as install_packages};
 pub(crate) use prometheus::ensure as ensure_prometheus;
-pub(crate) use python::ensure as ensure_python;
+pub(crate) use python::{ensure as ensure_python, ensure_linters as ensure_python_linters};
 
-use crate::{shell, workspace};
+use crate::{lint, shell, workspace};
 
 /// A command in the workspace's root that builds in the folder for WebAssembly.
 pub(crate) fn wasm_command(program: &str) -> Result<Command> {
@@ -83,6 +86,14 @@ pub(crate) fn ensure_curl() -> Result<()> {
     shell::step("install curl", "tests follow the manual", || apt::install(&["curl"]))
 }
 
+/// Finds or installs shellcheck.
+pub(crate) fn ensure_shellcheck() -> Result<()> {
+    if shell::find(&["shellcheck"]).is_some() {
+        return Ok(());
+    }
+    shell::step("install shellcheck", "it checks shell scripts", || apt::install(&["shellcheck"]))
+}
+
 /// Finds or installs LibreOffice Calc, whose program is `soffice`.
 pub(crate) fn ensure_spreadsheet() -> Result<()> {
     // Debian has `soffice` as soon as any part of LibreOffice is installed, and Calc in a package of its own.
@@ -123,6 +134,7 @@ pub(crate) fn run() -> Result<()> {
     let prometheus = ensure_prometheus()?;
     ensure_system_tools()?;
     ensure_spreadsheet()?;
+    lint::install()?;
     let folders = wasm_pack_folders()?.map(|folder| folder.display().to_string());
 
     println!("\nAll tools are installed. To use them directly in this shell:\n");

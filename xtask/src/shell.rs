@@ -11,7 +11,7 @@ use std::ffi::OsStr;
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, Output, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -61,15 +61,29 @@ pub(crate) fn run(command: &mut Command) -> Result<()> {
 
 /// Runs a command silently and returns its standard output, trimmed.
 pub(crate) fn output(command: &mut Command) -> Result<String> {
-    let output = command
-        .stdin(Stdio::null())
-        .output()
-        .with_context(|| format!("`{}` cannot be started", text(command)))?;
+    let output = capture(command)?;
     if !output.status.success() {
         let errors = String::from_utf8_lossy(&output.stderr);
         bail!("`{}` ended with {}: {}", text(command), output.status, errors.trim());
     }
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
+}
+
+/// Runs a command silently. If it fails, the error has all that it printed.
+pub(crate) fn run_silently(command: &mut Command) -> Result<()> {
+    let output = capture(command)?;
+    if !output.status.success() {
+        let printed = [output.stdout, output.stderr].concat();
+        let printed = String::from_utf8_lossy(&printed);
+        bail!("`{}` ended with {}:\n{}", text(command), output.status, printed.trim());
+    }
+    Ok(())
+}
+
+/// Runs a command to its end, and collects what it prints.
+fn capture(command: &mut Command) -> Result<Output> {
+    let output = command.stdin(Stdio::null()).output();
+    output.with_context(|| format!("`{}` cannot be started", text(command)))
 }
 
 /// Does some work whose commands print to a new file, so that their output does not mix with that of other threads.

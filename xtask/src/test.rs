@@ -134,7 +134,7 @@ impl Selection<'_> {
     pub(crate) fn test(&self, area: Area) -> Result<()> {
         let commands = match area {
             Area::Wasm => vec![web::wasm(self.tier)?],
-            Area::Page => web::page(self.tier),
+            Area::Page => vec![web::page()],
             Area::Js => vec![web::javascript()],
             Area::Browser => vec![web::browser(self)?],
             _ => native::commands(self, area)?,

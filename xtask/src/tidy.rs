@@ -27,7 +27,7 @@ mod words;
 
 use std::fmt;
 use std::fs;
-use std::process::Command;
+use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 
@@ -56,7 +56,7 @@ struct Source {
 /// Checks every rule and prints all findings.
 pub(crate) fn run() -> Result<()> {
     // `files` has the paths of all files, including images. `sources` has the text files, except for generated code.
-    let files = files()?;
+    let files = files(workspace::root())?;
     let sources: Vec<Source> = files
         .iter()
         .filter(|path| !path.starts_with(protobuf::GENERATED))
@@ -87,18 +87,15 @@ pub(crate) fn run() -> Result<()> {
 
 /// Lists all files that git tracks or does not ignore, so that violations are found before they are
 /// committed.
-fn files() -> Result<Vec<String>> {
-    let mut git = Command::new("git");
-    git.current_dir(workspace::root());
-    let list = shell::output(git.args(["ls-files", "--cached", "--others", "--exclude-standard"]))
-        .context("tidy needs the list of files from git")?;
+pub(crate) fn files(root: &Path) -> Result<Vec<String>> {
+    let mut git = shell::command("git", root);
+    // Without `-z`, git would put unusual names in quotes.
+    git.args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
+    let list = shell::output(&mut git).context("the checks need the list of files from git")?;
 
     // Git still lists deleted files.
-    Ok(list
-        .lines()
-        .filter(|path| workspace::root().join(path).exists())
-        .map(String::from)
-        .collect())
+    let existing = list.split_terminator('\0').filter(|path| root.join(path).exists());
+    Ok(existing.map(String::from).collect())
 }
 
 impl Source {

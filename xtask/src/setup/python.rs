@@ -1,4 +1,4 @@
-//! A Python environment in the cache folder, with the packages that `tests/python` needs.
+//! Python environments in the cache folder: one with the packages that `tests/python` needs, and one with the linters.
 
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -10,20 +10,27 @@ use anyhow::{Context, Result};
 use super::{apt, cache};
 use crate::{shell, workspace};
 
-const PACKAGES: &str = "tests/python/requirements.txt";
-
-/// Returns the interpreter of the environment, after installing the packages if necessary.
+/// Finds or installs the environment of the tests, and returns its interpreter.
 pub(crate) fn ensure() -> Result<PathBuf> {
-    let packages = workspace::root().join(PACKAGES);
+    environment("tests/python/requirements.txt", "they test the gRPC APIs and the OpenAPI document")
+}
+
+/// Finds or installs the environment with ruff and mypy, and returns its interpreter.
+pub(crate) fn ensure_linters() -> Result<PathBuf> {
+    environment("xtask/lint/requirements.txt", "ruff and mypy check the Python sources")
+}
+
+/// Returns the interpreter of an environment with the packages that a file lists, after installing them if necessary.
+fn environment(requirements: &str, why: &str) -> Result<PathBuf> {
+    let packages = workspace::root().join(requirements);
     let list = fs::read_to_string(&packages)?;
     let entry = cache::ensure(&name(&list), |folder| {
-        let why = "they test the gRPC APIs and the OpenAPI document";
         shell::step("install packages for Python", why, || {
             create_environment(folder)?;
 
             let mut pip = Command::new(interpreter(folder));
             pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
-            // The tests import few of the modules, so compiling all of them would waste time.
+            // Few of the modules are ever imported, so compiling all of them would waste time.
             pip.arg("--no-compile");
             // Only prebuilt packages are used. Building them would need more than a compiler.
             pip.args(["--only-binary", ":all:", "--requirement"]).arg(&packages);

@@ -62,9 +62,9 @@ impl Area {
             Self::Core => ("long attacks on storage and Raft", "a search for every Raft bug"),
             Self::Sim => ("many seeds, drills, injected bugs", "20,000 seeds, and the fuzzer"),
             Self::Stage => ("every lesson and slider", "more seeds and clicks"),
-            Self::Unit => ("slow tests, generated code", "the packed crates"),
+            Self::Unit => ("slow tests, generated code, linters", "the packed crates"),
             Self::Wasm => ("wasm-pack, Chromium, no_std", "200 runs instead of 40"),
-            Self::Page => ("types and formatting", ""),
+            Self::Page => ("", ""),
             Self::Js => ("the simulator as it is published", ""),
             Self::Nodes => {
                 ("faults, load, clients, Prometheus", "more data, an upgrade, containers")

@@ -15,7 +15,7 @@ use anyhow::{Result, ensure};
 
 use super::{Area, Selection, Tier};
 use crate::page::{self, Profile};
-use crate::{protobuf, setup, shell, workspace};
+use crate::{lint, protobuf, setup, shell, workspace};
 
 /// The most tests of real nodes that run at once, however many cores there are, because they share one disk.
 const CLUSTERS_MAX: usize = 6;
@@ -24,8 +24,13 @@ const CLUSTERS_MAX: usize = 6;
 /// Of the programs, only xtask has tests of its own. The others keep their code in libraries.
 const UNITS: [&str; 3] = ["--lib", "--bin=xtask", "--examples"];
 
-/// Installs what the tests of real nodes run besides `kv`.
+/// Installs the programs that the tests run besides `kv`.
 pub(super) fn install(selection: &Selection<'_>) -> Result<()> {
+    // A slow test of xtask runs the linters.
+    if selection.has(&[Area::Unit]) && selection.tier != Tier::Quick {
+        lint::install()?;
+    }
+
     if selection.has(&[Area::Nodes]) {
         setup::ensure_curl()?;
         if selection.tier != Tier::Quick {

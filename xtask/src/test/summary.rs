@@ -123,9 +123,9 @@ mod tests {
         let expected = "\
 area     result passed   time   `cargo xtask test --full` adds
 build    ok             10:01
-unit     ok          7   0:09   slow tests, generated code
+unit     ok          7   0:09   slow tests, generated code, linters
 wasm     FAILED      0   0:09   wasm-pack, Chromium, no_std
-page     ok         39   0:09   types and formatting
+page     ok         39   0:09
 js       ok         17   0:09   the simulator as it is published
 browser  ok          8   0:09   every screen, accessibility
 all      FAILED     71  10:20

@@ -70,19 +70,11 @@ pub(super) fn wasm(tier: Tier) -> Result<Command> {
     Ok(command)
 }
 
-/// The commands that check the sources of the page.
-pub(super) fn page(tier: Tier) -> Vec<Command> {
-    let npm = |script| {
-        let mut npm = workspace::npm("web");
-        npm.args(["run", script]);
-        npm
-    };
-
-    let mut commands = vec![npm("test")];
-    if tier != Tier::Quick {
-        commands.push(npm("check"));
-    }
-    commands
+/// The command that runs the unit tests of the page.
+pub(super) fn page() -> Command {
+    let mut npm = workspace::npm("web");
+    npm.arg("test");
+    npm
 }
 
 /// The command that runs the tests of the JavaScript client.
