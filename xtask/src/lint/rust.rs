@@ -4,10 +4,19 @@ use anyhow::Result;
 
 use crate::{shell, workspace};
 
-/// Checks the formatting.
+/// The fuzz targets and the benchmarks are workspaces of their own.
+const FUZZ_FOLDER: &str = "kv-core/fuzz";
+const BENCH_FOLDER: &str = "bench";
+
+/// Checks the formatting of all three workspaces.
 pub(super) fn check_formatting() -> Result<()> {
-    shell::step("check the formatting", "`cargo fmt --all` fixes it", || {
-        shell::run(workspace::cargo().args(["fmt", "--all", "--check"]))
+    shell::step("check the formatting", "`cargo fmt` in each workspace fixes it", || {
+        for folder in [".", FUZZ_FOLDER, BENCH_FOLDER] {
+            let mut cargo = shell::command("cargo", &workspace::root().join(folder));
+            // With `--all`, each workspace would also check the crates that it uses from the main one.
+            shell::run(cargo.args(["fmt", "--check"]))?;
+        }
+        Ok(())
     })
 }
 
@@ -25,19 +34,21 @@ pub(super) fn check_code() -> Result<()> {
         shell::run(workspace::cargo().args(arguments).env("RUSTDOCFLAGS", flags))
     })?;
 
-    shell::step("check the fuzz targets", "no test compiles them", || {
-        check("kv-core/fuzz", &["--no-default-features"])
+    shell::step("run clippy on the fuzz targets", "no test compiles them", || {
+        clippy_in(FUZZ_FOLDER, &["--no-default-features"])
     })?;
-    shell::step("check the benchmarks", "no test compiles them", || check("bench", &[]))
+    shell::step("run clippy on the benchmarks", "no test compiles them", || {
+        clippy_in(BENCH_FOLDER, &[])
+    })
 }
 
-/// Checks that packages of another workspace compile.
-fn check(folder: &str, arguments: &[&str]) -> Result<()> {
+/// Runs Clippy on the packages of another workspace.
+fn clippy_in(folder: &str, arguments: &[&str]) -> Result<()> {
     let mut cargo = shell::command("cargo", &workspace::root().join(folder));
     // In the same build folder and with the same profile, many dependencies have been checked already.
-    cargo.args(["check", "--locked", "--target-dir"]).arg(workspace::target_folder()?);
+    cargo.args(["clippy", "--locked", "--target-dir"]).arg(workspace::target_folder()?);
     for setting in ["debug=false", "lto='off'", "build-override.debug-assertions=false"] {
         cargo.arg(format!("--config=profile.dev.{setting}"));
     }
-    shell::run(cargo.args(arguments))
+    shell::run(cargo.args(arguments).args(["--", "--deny", "warnings"]))
 }
