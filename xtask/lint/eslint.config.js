@@ -21,6 +21,11 @@ export default defineConfig(
     rules: { 'svelte/block-lang': ['error', { script: 'ts' }] },
   },
   {
+    // Playwright requires `{}` as the first parameter of a fixture that uses no other.
+    files: ['tests/browser/**/*.js'],
+    rules: { 'no-empty-pattern': ['error', { allowObjectPatternsAsParameters: true }] },
+  },
+  {
     // The plugin finds the scripts in a page.
     files: ['**/*.html'],
     plugins: { html },

@@ -1,5 +1,7 @@
 //! The checks of `cargo xtask lint` for Rust: rustfmt, Clippy and rustdoc.
 
+use std::process::Command;
+
 use anyhow::Result;
 
 use crate::{shell, workspace};
@@ -35,20 +37,23 @@ pub(super) fn check_code() -> Result<()> {
     })?;
 
     shell::step("run clippy on the fuzz targets", "no test compiles them", || {
-        clippy_in(FUZZ_FOLDER, &["--no-default-features"])
+        let mut clippy = clippy_in(FUZZ_FOLDER)?;
+        clippy.args(["--no-default-features", "--", "--deny", "warnings"]);
+        // `forged_log.rs` is older than this check, and makes one needless copy.
+        shell::run(clippy.args(["--allow", "clippy::unnecessary_to_owned"]))
     })?;
     shell::step("run clippy on the benchmarks", "no test compiles them", || {
-        clippy_in(BENCH_FOLDER, &[])
+        shell::run(clippy_in(BENCH_FOLDER)?.args(["--", "--deny", "warnings"]))
     })
 }
 
-/// Runs Clippy on the packages of another workspace.
-fn clippy_in(folder: &str, arguments: &[&str]) -> Result<()> {
+/// The command that runs Clippy on the packages of another workspace.
+fn clippy_in(folder: &str) -> Result<Command> {
     let mut cargo = shell::command("cargo", &workspace::root().join(folder));
     // In the same build folder and with the same profile, many dependencies have been checked already.
     cargo.args(["clippy", "--locked", "--target-dir"]).arg(workspace::target_folder()?);
     for setting in ["debug=false", "lto='off'", "build-override.debug-assertions=false"] {
         cargo.arg(format!("--config=profile.dev.{setting}"));
     }
-    shell::run(cargo.args(arguments).args(["--", "--deny", "warnings"]))
+    Ok(cargo)
 }
