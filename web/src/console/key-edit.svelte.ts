@@ -180,7 +180,8 @@ export class KeyEdit {
     try {
       found = await this.#readAgain(seen);
     } catch (error) {
-      throw new Error(`nothing was written, because the key could not be checked for changes. ${messageOf(error)}`);
+      const message = `nothing was written, because the key could not be checked for changes. ${messageOf(error)}`;
+      throw new Error(message, { cause: error });
     }
     if (isSameVersion(seen, found)) return found;
 
