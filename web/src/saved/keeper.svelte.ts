@@ -12,6 +12,11 @@ import { savedWork } from './store.svelte';
 /** JavaScript's strings take up to two bytes for each unit of their length. */
 const BYTES_PER_UNIT = 2;
 
+interface ResumeOptions {
+  isOwnPlace?: (place: string) => boolean;
+  isDamage?: (error: unknown) => boolean;
+}
+
 export class Keeper {
   /** Null until the screen has work. */
   id = $state<string | null>(null);
@@ -39,7 +44,7 @@ export class Keeper {
    */
   async resume<Content>(
     restore: (content: Content) => Promise<void> | void,
-    { isOwnPlace = (place: string) => place === this.place, isDamage = (_error: unknown) => true as boolean } = {},
+    { isOwnPlace = (place) => place === this.place, isDamage = () => true }: ResumeOptions = {},
   ): Promise<boolean> {
     if (!this.wantedId && !this.place) return false;
 
