@@ -46,6 +46,8 @@ jobs:
       - name: Choose the browser
         if: runner.os == 'macOS'
         run: echo "KV_CHROMIUM=/Applications/Google Chrome.app/Contents/MacOS/Google Chrome" >>"$GITHUB_ENV"
+      - run: brew install shellcheck
+        if: runner.os == 'macOS' && (matrix.part == 'quick' || matrix.part == 'unit')
       - run: brew install prometheus
         if: runner.os == 'macOS' && matrix.part == 'nodes'
       - run: sudo apt-get install -qq -y --no-install-recommends libreoffice-calc-nogui

@@ -59,7 +59,7 @@ pub(crate) fn make(options: &Options) -> Result<PathBuf> {
 /// Makes all packages, and installs them and the last commit as a user would.
 pub(crate) fn test(only: Option<&str>) -> Result<()> {
     let folder = make(&Options::default())?;
-    setup::ensure_curl()?;
+    setup::ensure_program("curl", "tests follow the manual")?;
 
     let mut python = shell::command(setup::ensure_python()?, workspace::root());
     shell::run(python.arg("tests/packages/main.py").arg(folder).args(only))

@@ -22,7 +22,7 @@ pub(super) fn install(selection: &Selection<'_>) -> Result<()> {
     }
     if selection.has(&[Area::Browser]) && selection.tier != Tier::Quick {
         setup::ensure_spreadsheet()?;
-        setup::ensure_openssl()?;
+        setup::ensure_program("openssl", "a test makes certificates")?;
     }
     if selection.has(&[Area::Wasm]) && selection.tier != Tier::Quick {
         browser::chromium()?;
@@ -71,19 +71,11 @@ pub(super) fn wasm(tier: Tier) -> Result<Command> {
     Ok(command)
 }
 
-/// The commands that check the sources of the page.
-pub(super) fn page(tier: Tier) -> Vec<Command> {
-    let npm = |script| {
-        let mut npm = workspace::npm("web");
-        npm.args(["run", script]);
-        npm
-    };
-
-    let mut commands = vec![npm("test")];
-    if tier != Tier::Quick {
-        commands.push(npm("check"));
-    }
-    commands
+/// The command that runs the unit tests of the page.
+pub(super) fn page() -> Command {
+    let mut npm = workspace::npm("web");
+    npm.arg("test");
+    npm
 }
 
 /// The command that runs the tests of the JavaScript client.
