@@ -23,7 +23,9 @@ pub(crate) fn install(packages: &[&str]) -> Result<()> {
     // The lists may be outdated, and name versions that the mirror no longer has.
     let mut script = String::from("apt-get update -qq");
     if !packages.is_empty() {
-        script += &format!(" && apt-get install -qq -y --no-install-recommends {names}");
+        // A machine that has just started may be installing its updates, so this waits for their end.
+        let options = "-qq -y --no-install-recommends -o DPkg::Lock::Timeout=600";
+        script += &format!(" && apt-get install {options} {names}");
     }
     let by_hand = format!("run `{script}` as root, then try again");
 
