@@ -96,7 +96,9 @@ fn publish_crates() -> Result<()> {
     let published = shell::step("publish the crates", "Cargo builds each of them first", || {
         run_with_page(workspace::cargo().arg("publish").env("CARGO_BUILD_BUILD_DIR", &build_folder))
     });
-    published.and(remove(&build_folder))
+    // The folder is removed after a failure too.
+    remove(&build_folder)?;
+    published
 }
 
 /// Runs a command of Cargo for the public crates, while kv-native has a copy of the page. An archive can only contain
@@ -111,7 +113,8 @@ fn run_with_page(cargo: &mut Command) -> Result<()> {
         cargo.args(["--package", name]);
     }
     let result = shell::run(cargo);
-    result.and(remove(&copy))
+    remove(&copy)?;
+    result
 }
 
 fn pack_wheel(python: &Path, folder: &Path) -> Result<()> {
