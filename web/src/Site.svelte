@@ -221,11 +221,13 @@
   }
 </script>
 
+<!-- On a reload, WebKit drops what is stored as late as `pagehide`. Phones may send no `beforeunload`. -->
 <svelte:window
   onhashchange={() => showCurrentAddress({ isPushed: true })}
   {onpopstate}
   {onkeydown}
   {onmessage}
+  onbeforeunload={saveAllFigures}
   onpagehide={saveAllFigures} />
 <svelte:document onvisibilitychange={saveAllFigures} />
 
