@@ -262,6 +262,8 @@
     max-width: none;
     height: 100%;
     max-height: none;
+    /* WebKit would move the sticky header down by the default padding, over the toolbar. */
+    padding: 0;
     border: 0;
     outline: none;
     background: #000;
