@@ -78,7 +78,7 @@ export class Machine {
   }
 
   async #start(words, greeting, env = {}) {
-    const child = spawn(process.env.KV_BIN, words.map(String), { cwd: this.folder, env: { ...env, KV_PAGE: PAGE } });
+    const child = spawn(process.env.KV_BIN, words.map(String), { cwd: this.folder, env: { KV_PAGE: PAGE, ...env } });
     this.#children.push(child);
     let log = '';
     child.stderr.on('data', (text) => (log += text));
