@@ -15,6 +15,7 @@
 //! | LibreOffice Calc | `test --full` | opens the grades that the page exports | Debian |
 //! | Python packages | `test --full` | test the APIs with independent clients | PyPI |
 //! | cargo-fuzz | `soak` | runs the fuzz targets | crates.io |
+//! | Firefox, WebKitGTK, Xvfb, geckodriver | `soak` | use the page in other browsers | Debian, crates.io |
 //!
 //! `tests/compat/tools.py` installs the programs for `cargo xtask compat` in the same way.
 //!

@@ -1,14 +1,16 @@
 //! `cargo xtask soak`: the checks that take too long for every change.
 //!
 //! It runs all tests at their full size, an upgrade from the earlier release, a long search in the simulator, and the
-//! fuzzer. Then it installs the packages of a release.
+//! fuzzer. Then it installs the packages of a release, and uses the page in Firefox and WebKit.
 //!
-//! An *area* is a part that can run alone. The command has all areas of `cargo xtask test`, and five of its own.
+//! An *area* is a part that can run alone. The command has all areas of `cargo xtask test`, and six of its own.
 
 use anyhow::Result;
 use clap::ValueEnum;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 
+use crate::page::{self, Optimization, Profile};
+use crate::setup::browser;
 use crate::test::{Area, Selection, Tier};
 use crate::{packages, setup, shell, sim, upgrade, workspace};
 
@@ -17,6 +19,7 @@ const UPGRADE: &str = "upgrade";
 const SEARCH: &str = "search";
 const FUZZ: &str = "fuzz";
 const PACKAGES: &str = "packages";
+const OTHER_BROWSERS: &str = "other-browsers";
 const CONTAINERS: &str = "containers";
 
 /// Options of `cargo xtask soak`.
@@ -52,6 +55,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             sim::attack_clusters(sim::SEEDS)?;
             fuzz(None, options.fuzz_seconds)?;
             packages::test(None)?;
+            other_browsers(None)?;
             if options.docker.is_some() || options.kubernetes.is_some() {
                 return containers(options);
             }
@@ -60,6 +64,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         }
         Some(CONTAINERS) => containers(options),
         Some(PACKAGES) => packages::test(filter),
+        Some(OTHER_BROWSERS) => other_browsers(filter),
         Some(UPGRADE) => upgrade::run(),
         Some(SEARCH) => sim::attack_clusters(sim::SEEDS).map(drop),
         Some(FUZZ) => fuzz(filter, options.fuzz_seconds),
@@ -76,14 +81,39 @@ fn areas() -> PossibleValuesParser {
     let upgrade = PossibleValue::new(UPGRADE).help("A rolling upgrade from the earlier release");
     let packages = PossibleValue::new(PACKAGES)
         .help("Each package and each git URL, installed in an empty home folder");
+    let other_browsers = PossibleValue::new(OTHER_BROWSERS)
+        .help("The main paths of the page and the console, in Firefox and WebKit");
     let containers = PossibleValue::new(CONTAINERS)
         .help("The image, Compose, systemd and the chart on real engines");
 
     Area::value_variants()
         .iter()
         .filter_map(Area::to_possible_value)
-        .chain([upgrade, search, fuzz, packages, containers])
+        .chain([upgrade, search, fuzz, packages, other_browsers, containers])
         .into()
+}
+
+/// Walks the main paths of the page and the console in Firefox and WebKitGTK.
+fn other_browsers(filter: Option<&str>) -> Result<()> {
+    const FOLDER: &str = "tests/browser";
+
+    setup::check_node()?;
+    setup::install_packages(FOLDER)?;
+    let mut command = shell::command(browser::virtual_display()?, &workspace::root().join(FOLDER));
+    command.env("KV_FIREFOX", browser::firefox()?);
+    command.env("KV_WEBKITDRIVER", browser::webkit_driver()?);
+    command.env("KV_GECKODRIVER", setup::tools::geckodriver()?);
+    command.env("KV_PAGE", page::build(Optimization::Full)?);
+    command.env("KV_BIN", page::kv(Profile::Debug)?);
+
+    // On a desktop with Wayland, the browsers would otherwise ignore the virtual display.
+    command.env_remove("WAYLAND_DISPLAY").env("GDK_BACKEND", "x11");
+    command.args(["--auto-servernum", "--server-args=-screen 0 1600x1000x24"]);
+    command.args(["npm", "run", "other-browsers", "--"]);
+    command.args(filter.map(|filter| format!("--grep={filter}")));
+    shell::step("test other-browsers", "the page in Firefox and WebKit", || {
+        shell::run(&mut command)
+    })
 }
 
 /// Tests the files for deployment, such as `compose.yaml`, on the Docker engine and the Kubernetes that the user names.

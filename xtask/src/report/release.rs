@@ -13,7 +13,7 @@ pub(super) struct Part {
 /// The only part that takes further options. These name the engines, and change nothing about what is tested.
 const CONTAINERS: &str = "soak containers";
 
-pub(super) const PARTS: [Part; 16] = [
+pub(super) const PARTS: [Part; 17] = [
     Part { arguments: "test --full", does: "All tests run at their usual size." },
     Part { arguments: "soak unit", does: "The unit tests run with all their data." },
     Part {
@@ -51,6 +51,10 @@ pub(super) const PARTS: [Part; 16] = [
     Part {
         arguments: "soak packages",
         does: "Each package and each git URL is installed in an empty home folder, and runs its first example.",
+    },
+    Part {
+        arguments: "soak other-browsers",
+        does: "The main paths of the page and the console work in Firefox and WebKit.",
     },
 ];
 

@@ -1,4 +1,5 @@
-//! Installs wasm-opt, wasm-pack, wasm-bindgen and cargo-fuzz, each in a cache folder that is named after its version.
+//! Installs wasm-opt, wasm-pack, wasm-bindgen, cargo-fuzz and geckodriver, each in a cache folder that is named after
+//! its version.
 //!
 //! A Rust program is compiled only if the PATH does not have it in that version.
 
@@ -12,6 +13,7 @@ use crate::{shell, workspace};
 
 const WASM_PACK: &str = "0.15.1";
 const CARGO_FUZZ: &str = "0.13.2";
+const GECKODRIVER: &str = "0.37.1";
 const BINARYEN: &str = "132.0.0";
 
 /// Finds or installs wasm-pack, and returns its folder.
@@ -29,6 +31,11 @@ pub(crate) fn wasm_bindgen() -> Result<PathBuf> {
 /// Finds or installs cargo-fuzz, and returns the program.
 pub(crate) fn cargo_fuzz() -> Result<PathBuf> {
     Ok(from_crates("cargo-fuzz", CARGO_FUZZ, "it runs the fuzz targets")?.join("cargo-fuzz"))
+}
+
+/// Finds or installs the WebDriver server for Firefox, and returns the program.
+pub(crate) fn geckodriver() -> Result<PathBuf> {
+    Ok(from_crates("geckodriver", GECKODRIVER, "it controls Firefox")?.join("geckodriver"))
 }
 
 /// The folder on the PATH that has a program, if that is of this version.
