@@ -221,11 +221,13 @@
   }
 </script>
 
+<!-- On a reload, WebKit drops what is stored as late as `pagehide`. Phones may send no `beforeunload`. -->
 <svelte:window
   onhashchange={() => showCurrentAddress({ isPushed: true })}
   {onpopstate}
   {onkeydown}
   {onmessage}
+  onbeforeunload={saveAllFigures}
   onpagehide={saveAllFigures} />
 <svelte:document onvisibilitychange={saveAllFigures} />
 
@@ -260,6 +262,8 @@
     max-width: none;
     height: 100%;
     max-height: none;
+    /* WebKit would move the sticky header down by the default padding, over the toolbar. */
+    padding: 0;
     border: 0;
     outline: none;
     background: #000;
