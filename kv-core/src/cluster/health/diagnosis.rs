@@ -32,7 +32,7 @@ pub struct Diagnosis {
     pub members: Vec<MemberHealth>,
     /// The pairs of members that both report the link between them as down.
     pub cuts: Vec<Vec<u16>>,
-    /// The number of partitions of `eventual` that lack a copy, or have one on a member that does not work.
+    /// The number of partitions of `eventual` that lack a copy, or have one on a member that does not work or is cut off.
     pub under_replicated_partitions: u64,
 }
 
@@ -187,11 +187,16 @@ pub fn diagnose(topology: &Topology, reports: &[MemberReport]) -> Diagnosis {
 
 /// Counts the partitions of `eventual` that have fewer copies on working members than they should. A new owner that is
 /// still being filled has no copy yet.
+///
+/// A recording has the reports of both sides of a split, once that has ended. So copies that cannot reach each other
+/// count as missing too.
 fn count_under_replicated(observed: &Observations<'_>) -> u64 {
     let topology = observed.topology;
     let lacks_copy = |(counted, owners): &(CountedOwners<u16>, &Vec<u16>)| {
         let copies = counted.readers.iter().filter(|reader| observed.works(**reader)).count();
-        copies < owners.len().max(counted.readers.len())
+        let reaches_all =
+            |one: &u16| counted.readers.iter().all(|other| observed.reaches(*one, *other));
+        copies < owners.len().max(counted.readers.len()) || !counted.readers.iter().all(reaches_all)
     };
     topology.counted_owners().zip(&topology.owners).filter(lacks_copy).count() as u64
 }

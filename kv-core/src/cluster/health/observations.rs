@@ -182,6 +182,13 @@ impl<'a> Observations<'a> {
             .is_some_and(|names| names.iter().all(|name| Some(self.position_of(name)) != avoided))
     }
 
+    /// Whether two members have a link, or either has a detour to the other.
+    pub(super) fn reaches(&self, one: u16, other: u16) -> bool {
+        self.are_linked(one, other)
+            || self.has_detour(one, other, None)
+            || self.has_detour(other, one, None)
+    }
+
     /// The members through which detours lead.
     pub(super) fn on_detours(&self) -> BTreeSet<u16> {
         let names = self.reports().flat_map(|(_, report)| report.detours.values().flatten());

@@ -126,6 +126,17 @@ fn the_member_between_the_ends_of_a_cut_link_is_needed() {
 }
 
 #[test]
+fn a_copy_on_a_member_that_was_cut_off_is_missing_even_if_its_report_has_arrived() {
+    let (topology, mut reports) = healthy();
+    reports[0].unlinked = vec!["b".into(), "c".into()];
+    assert_eq!(diagnose(&topology, &reports).under_replicated_partitions, 8);
+
+    reports[0].unlinked = vec!["b".into()];
+    reports[0].detours.insert("b".into(), vec!["c".into()]);
+    assert_eq!(diagnose(&topology, &reports).under_replicated_partitions, 0);
+}
+
+#[test]
 fn a_replica_that_lags_or_has_lost_its_disk_does_not_count() {
     let lagging = after(|reports| {
         reports[2].groups[1].lag = Some(900);
