@@ -23,7 +23,7 @@ impl Claim {
     pub(crate) fn label(&self) -> String {
         match self {
             Self::Servers(nodes, Change::Added) => format!("{} added", names(nodes)),
-            Self::Servers(nodes, Change::AskedToLeave) => format!("{} removed", names(nodes)),
+            Self::Servers(nodes, Change::AskedToLeave) => format!("{} to leave", names(nodes)),
             Self::Servers(nodes, Change::Repaired) => format!("{} repaired", names(nodes)),
             Self::Cable { ends: (one, other), is_cut, .. } => {
                 let state = if *is_cut { "cut" } else { "repaired" };

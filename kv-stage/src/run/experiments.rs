@@ -72,7 +72,9 @@ impl Experiment {
         Ok(match (self, victims.as_slice()) {
             (Self::CrashLeader, _) => {
                 let Some(leader) = leader else {
-                    return refuse("nobody leads at the moment; wait for the election");
+                    return refuse(
+                        "there was no leader at that moment; try again after the election",
+                    );
                 };
                 vec![format!("crash {}", name(leader))]
             }
