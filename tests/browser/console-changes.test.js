@@ -51,6 +51,7 @@ test('the command line cuts and changes no value without saying so', async ({ pa
 
   for (const [command, message] of [
     ["kv put cert $'\\xff'", 'cannot name a byte'],
+    ['kv put cert {"a":1}', 'in single quotes'],
     ['kv settings replicas true', 'cannot be "true"'],
   ]) {
     await enter(page, command);
@@ -104,7 +105,7 @@ test('the editor shows, keeps and changes lifetimes', async ({ page, machine }) 
   node.kv(['lease', 'revoke', lease]);
   await put(page, 'late');
   await button(page, 'Put mine anyway').click();
-  await expect(page.getByText('Write the lifetime with its unit')).toBeVisible();
+  await expect(page.getByText('Write the lifetime as a whole number')).toBeVisible();
   expect((await stored('strong', 'worker')).status).toBe(404);
 });
 

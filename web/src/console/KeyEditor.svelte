@@ -30,6 +30,13 @@
     strong: 'Put succeeds only if the key is still as you have read it.',
   };
 
+  const isRead = $derived(version !== null);
+
+  /** In a low window, the buttons are out of sight when a key opens. */
+  function revealAfterRead(buttons: HTMLElement) {
+    if (isRead) buttons.scrollIntoView({ block: 'nearest' });
+  }
+
   /** In a low window, the answer is out of sight. After a read, the value matters more. */
   function revealAfterWrite(heading: HTMLElement) {
     if (lastRequest?.method !== 'GET') heading.scrollIntoView({ block: 'nearest' });
@@ -96,7 +103,7 @@
     </div>
   {/if}
 
-  <div class="row">
+  <div class="row" {@attach revealAfterRead}>
     <button class="main" disabled={isLocked} onclick={() => edit.put(version!)}>Put</button>
     <button class="plain-button" disabled={attempt.isBusy} onclick={() => edit.get()}>Get</button>
     {#if nodes.length > 0}
@@ -136,6 +143,10 @@
     border-radius: 8px;
     background: var(--ground);
     resize: vertical;
+  }
+  textarea:read-only {
+    opacity: 0.5;
+    cursor: progress;
   }
   button.hint {
     padding: 2px 7px;

@@ -99,6 +99,11 @@ function wordsOf(line: string): string[] {
     throw new Error('a quote is not closed; put one on each side of the text');
   }
 
+  // A shell would silently turn {"a":1} into {a:1}.
+  if (/(^|\s)[[{][[{\s]*"/.test(line.replace(/'[^']*'/g, "''"))) {
+    throw new Error(`JSON would lose its double quotes; nothing was changed. Put it in single quotes, as in '{"a":1}'`);
+  }
+
   // A shell turns `$'\xe9'` into one byte. `split` turns it into the letter é, which would be stored as two.
   const countLatin1 = (text: string) => text.match(/[\x80-\xff]/g)?.length ?? 0;
   if (countLatin1(words.join('')) > countLatin1(line)) {

@@ -15,7 +15,9 @@ export function lifetimeIn(leftMs: number | string | null | undefined): Lifetime
 export function parseLifetime(text: string): Lifetime {
   const [, digits, unit = ''] = /^([1-9]\d{0,11})\s*([a-z]+)$/.exec(text.trim()) ?? [];
   if (!Object.hasOwn(UNITS.ms, unit)) {
-    throw new Error('write the lifetime with its unit, such as 90s, 5m, 2h or 7d; nothing was changed');
+    throw new Error(
+      'write the lifetime as a whole number above 0 with its unit, such as 90s, 5m, 2h or 7d; nothing was changed',
+    );
   }
   return lifetimeIn(Number(digits) * UNITS.ms[unit]!);
 }
