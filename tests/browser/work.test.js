@@ -1,5 +1,5 @@
 /** A visitor's work is saved as it changes: no reload, Back, key or button loses it. */
-import { make } from './challenges.js';
+import { CHALLENGES, make, solutionOf } from './challenges.js';
 import { button, enter, expect, figure, linkOf, live, more, output, run, shows, speed, test } from './fixtures.js';
 import { changeStored, storedEntries } from './storage.js';
 
@@ -224,6 +224,19 @@ test('a title or a caption that is being changed survives a reload', async ({ pa
   }
 });
 
+test('a paused moment takes a caption for each view', async ({ page, open }) => {
+  await open(SMALL_RING);
+  for (const [index, view] of ['Ring', 'Versions', 'Merkle'].entries()) {
+    await button(page, view).click();
+    await button(page, 'Add caption').click();
+    await expect(page.getByLabel('Caption for this moment')).toBeFocused();
+    await page.keyboard.type(`This is ${view}.\n`);
+    await expect(page.getByLabel(`Caption ${index + 1}`, { exact: true })).toHaveValue(`This is ${view}.`);
+    await page.keyboard.press('Escape');
+  }
+  await expect(output(page)).not.toContainText('This is');
+});
+
 test('a run that was removed stays away when the tab that shows it is left', async ({ page, open, context }) => {
   await open(SMALL_RING);
   await crash(page, 'n2');
@@ -262,6 +275,18 @@ test('homework stays with its student, whatever they press', async ({ page, open
   await page.goto(`${server.url}manual/`);
   await page.goBack();
   await expect(goal(page)).toContainText('1 move');
+});
+
+test('Back returns from the next challenge to the solved homework', async ({ page, open }) => {
+  await open('?homework#challenge/stale-read');
+  await giveName(page, 'Ann');
+  const challenge = CHALLENGES.find(({ name }) => name === 'stale-read');
+  for (const move of await solutionOf(page, challenge)) await make(page, move);
+
+  await button(page, /^Next: /).click();
+  await expect(button(page, 'Hand in')).toBeHidden();
+  await page.goBack();
+  await expect(button(page, 'Hand in')).toBeVisible();
 });
 
 test('links and grades are there after a step to another screen', async ({ page, open, server }) => {

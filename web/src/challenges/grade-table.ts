@@ -82,7 +82,7 @@ function doubtAbout(link: Graded, claims: Graded[]): string | undefined {
 
   const rivals = rivalsOf(link, claims);
   if (!link.madeFor) return rivals && `The same link is also listed for ${rivals}.`;
-  if (rivals) return `The link was made for “${link.madeFor}”, and such a link is also listed for ${rivals}.`;
+  if (rivals) return `The link was made for “${link.madeFor}”, and a link for that name is also listed for ${rivals}.`;
   return fit === 'similar' ? `The link was made for “${link.madeFor}”, which is only a similar name.` : undefined;
 }
 

@@ -17,6 +17,11 @@
   function openPanel() {
     run.pause('waiting');
     figure.panel = 'captions';
+
+    // A frame has one caption at most. The next frame looks the same, and can have a caption for another view.
+    let freeFrame = frame;
+    while (captions.some((caption) => caption.frame === freeFrame)) freeFrame += 1;
+    if (freeFrame > frame) run.playTo(freeFrame);
   }
 
   function addCaption(event: SubmitEvent) {

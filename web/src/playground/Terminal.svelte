@@ -42,7 +42,7 @@
   let isGrown = $state(false);
   /** The height of the latest command with its answer, in pixels. */
   let answerHeight = $state(0);
-  let section: HTMLElement;
+  let section: HTMLElement | undefined;
   let input: HTMLInputElement;
   let screen: HTMLElement;
   /** The lines that were entered, and the index of the one that the arrow keys have recalled. */
@@ -71,7 +71,7 @@
     answerHeight = lines.reduce((height, shown) => height + shown.offsetHeight, 0);
 
     if (lines.length > SHORT_LINES_MAX) isGrown = true;
-    else if (!section.contains(document.activeElement)) isGrown = false;
+    else if (!section?.contains(document.activeElement)) isGrown = false;
   });
 
   // New output or a new height scrolls to the latest command, so that a long answer is shown from its beginning.
@@ -156,7 +156,8 @@
 
   /** A reader who turns to another part of the page gets the covered view back. */
   function shrinkIfOutside({ target }: Event) {
-    if (!section.contains(target as Node)) isGrown = false;
+    // A dialog that opens around the command line takes the focus before this has its element.
+    if (!section?.contains(target as Node)) isGrown = false;
   }
 </script>
 

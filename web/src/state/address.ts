@@ -138,9 +138,10 @@ export function figureAddress(name: string, step: number): string {
 /**
  * Opens a fragment in place of the current entry of the browser's history, so that Back still returns to the text. If
  * that entry shows a demo, which is a recorded run, a new entry is added instead, so that Back returns to the demo.
+ * The same goes for homework, which may have yet to be handed in.
  */
 export function turnTo(fragment: string): void {
-  if (history.state?.isDemo) history.pushState({ isPushed: true }, '', fragment);
+  if (history.state?.isDemo || isHomework()) history.pushState({ isPushed: true }, '', fragment);
   else history.replaceState({ isPushed: history.state?.isPushed }, '', fragment);
   // Neither sends an event by itself.
   dispatchEvent(new Event('hashchange'));
