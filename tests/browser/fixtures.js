@@ -22,7 +22,9 @@ export const test = base.extend({
   ],
   context: async ({ context }, use) => {
     const errors = [];
-    context.on('console', (message) => message.type() === 'error' && errors.push(message.text()));
+    context.on('console', (message) => {
+      if (message.type() === 'error') errors.push(`${message.text()} at ${message.location().url}`);
+    });
     context.on('weberror', (thrown) => errors.push(thrown.error().message));
     await use(context);
     expect(errors, 'errors in the console').toEqual([]);
