@@ -26,11 +26,11 @@ use crate::eventual::{Counters, Eventual, PartitionClocks};
 use crate::format;
 use crate::format::backup::Description;
 use crate::format::keys::{CLOCK_JUMPS, IDENTITY, LAYOUT, PAST, PROMISE, RESTORE, SETTINGS};
-use crate::format::node::{Identity, Restore};
+use crate::format::node::{Identity, Pasts, Promise, Restore};
 use crate::io::outbox::Outbox;
 use crate::io::{Boot, Founding};
 use crate::model::event::EventKind;
-use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId};
+use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, Replica};
 use crate::model::message::Hello;
 use crate::model::message::folder::Start;
 use crate::model::release::Release;
@@ -91,27 +91,33 @@ fn may_others_have_data(boot: &Boot, disk: &dyn Disk) -> bool {
 
 /// Reads the records of a node from its folder, records this start, and builds the node's parts.
 fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenError> {
-    // `Opening::read` only reads the folder, and `finish` may change it. The name and the version are checked between
+    // `Opening::read` only reads the folder, and `finish` may change it. All that can refuse the folder comes between
     // the two, so that a refused folder stays unchanged.
     let mut opening = Opening::read(boot.storage, &*disk).map_err(OpenError::Storage)?;
+    let store = opening.store();
     let mut rng = Rng::new(boot.entropy);
-    let identity = identity_for_this_start(opening.store(), &*disk, &boot.name, &mut rng)?;
+    let identity = identity_for_this_start(store, &*disk, &boot.name, &mut rng)?;
     let me = NodeId::of_name(&boot.name);
-    let mut layout: Option<Layout> = read(opening.store(), &*disk, LAYOUT, "the layout")?;
+    let mut layout: Option<Layout> = read(store, &*disk, LAYOUT, "the layout")?;
     check_version(layout.as_ref(), &boot.release)?;
-    let (mut store, recovery) = opening.finish(disk).map_err(OpenError::Storage)?;
 
     // A renewal marks this node as `GIVEN_UP` in the stored layout. Such a layout is not in force. It only says which
     // cluster to rejoin.
     let former_layout = layout.take_if(|layout| layout.is_member(me, Member::GIVEN_UP));
-    let restored = read_restored_backup(&mut store, &*disk)?;
+    let restored = read_restored_backup(store, &*disk)?;
     let document: SettingsDocument =
-        read(&mut store, &*disk, SETTINGS, "the settings")?.unwrap_or_default();
-    let jumps =
-        read(&mut store, &*disk, CLOCK_JUMPS, "the jumps of the clock")?.unwrap_or_default();
-    let (counters, clocks) = counters_and_clocks(&store, &*disk, identity.boot)?;
+        read(store, &*disk, SETTINGS, "the settings")?.unwrap_or_default();
+    let jumps = read(store, &*disk, CLOCK_JUMPS, "the jumps of the clock")?.unwrap_or_default();
+    let (counters, clocks) = counters_and_clocks(store, &*disk, identity.boot)?;
+    let past = read_past(store, &*disk, &identity)?;
+    let promise = read(store, &*disk, PROMISE, "the promise made to a founding node")?;
+    if let Some(layout) = layout.as_ref().filter(|layout| layout.members.len() == 1) {
+        try_groups(store.clone(), &*disk, &identity, layout, now)?;
+    }
+
+    let (mut store, recovery) = opening.finish(disk).map_err(OpenError::Storage)?;
     let (record, start_at) =
-        record_start(&mut store, disk, &identity, layout.as_ref(), boot.entropy)?;
+        record_start(&mut store, disk, &identity, past, layout.as_ref(), boot.entropy)?;
 
     let Identity { incarnation, boot: boot_count, .. } = identity;
     let mut out = new_outbox(&identity, layout.as_ref(), start_at, now);
@@ -169,7 +175,7 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenE
     // The first input is due by the first review. If it comes much later, the process was paused, and the users and
     // permissions that the node knows may be out of date.
     node.requests.users_mut().expect_input(node.review_at);
-    resume(&mut node, now, start_at, disk)?;
+    resume(&mut node, now, promise, start_at, disk);
     Ok(node)
 }
 
@@ -188,22 +194,31 @@ fn new_outbox(
     out
 }
 
+/// The record of the earlier starts. Fails if it shows that the log is an old copy.
+fn read_past(
+    store: &mut Store,
+    disk: &dyn Disk,
+    identity: &Identity,
+) -> Result<Option<Pasts>, OpenError> {
+    let stored = read(store, disk, PAST, "the record of earlier starts")?;
+    // `identity` already counts this start.
+    let previous_boot = BootCount(identity.boot.0 - 1);
+    if stored.as_ref().is_some_and(|starts| is_log_outdated(starts, previous_boot, store, disk)) {
+        return Err(OpenError::LogOutdated);
+    }
+    Ok(stored)
+}
+
 /// Writes the identity and this start to the log. Returns the record of all starts, and the log position at which
 /// this one is durable. Other members compare that record with what they have seen, to find an outdated folder.
 fn record_start(
     store: &mut Store,
     disk: &mut dyn Disk,
     identity: &Identity,
+    past: Option<Pasts>,
     layout: Option<&Layout>,
     entropy: u64,
 ) -> Result<(Record, LogPosition), OpenError> {
-    let stored = read(store, &*disk, PAST, "the record of earlier starts")?;
-    // `identity` already counts this start.
-    let previous_boot = BootCount(identity.boot.0 - 1);
-    if stored.as_ref().is_some_and(|starts| is_log_outdated(starts, previous_boot, store, &*disk)) {
-        return Err(OpenError::LogOutdated);
-    }
-
     // Each start has a random id. The first one uses the incarnation, so that the hello of a new folder, which states
     // the incarnation, also identifies the start.
     let id = if identity.boot == BootCount(1) {
@@ -211,8 +226,7 @@ fn record_start(
     } else {
         hash::of_value(&entropy)
     };
-    let mut record =
-        Record::new(stored, Start { boot: identity.boot, id, found: store.last_seq() });
+    let mut record = Record::new(past, Start { boot: identity.boot, id, found: store.last_seq() });
 
     let mut batch = Batch::default();
     batch.put_record(IDENTITY, identity);
@@ -298,6 +312,29 @@ fn read_restored_backup(
     }
 }
 
+/// Fails if [`open_groups`] would, but keeps nothing. That function runs only after this start is in the log.
+///
+/// Reading the groups twice takes time, so this is for a cluster's only member. Any other renews a damaged folder.
+fn try_groups(
+    mut store: Store,
+    disk: &dyn Disk,
+    identity: &Identity,
+    layout: &Layout,
+    now: Now,
+) -> Result<(), OpenError> {
+    let me = Replica { node: NodeId::of_name(&identity.name), incarnation: identity.incarnation };
+    metadata::read(me, layout, &store, disk)?;
+
+    let limits = strong::limits(&Settings::default(), Some(layout));
+    let entropy = 0;
+    let start = |opened| raft::Group::open(opened, limits, entropy, now.mono);
+    let mut strong = Strong::new(me.node, me.incarnation, identity.boot, now.mono);
+    strong.open(me, &mut store, disk, start)?;
+
+    let first_correlation = 0;
+    Ok(Checks::new(first_correlation).open(now.mono, &mut Groups::default(), &store, disk)?)
+}
+
 /// Opens the metadata group and the shards of which the node has a replica.
 fn open_groups(node: &mut Node, now: Now, disk: &mut dyn Disk) -> Result<(), OpenError> {
     if let Some(layout) = node.cluster.layout() {
@@ -324,11 +361,11 @@ fn open_groups(node: &mut Node, now: Now, disk: &mut dyn Disk) -> Result<(), Ope
 fn resume(
     node: &mut Node,
     now: Now,
+    promise: Option<Promise>,
     start_at: LogPosition,
     disk: &mut dyn Disk,
-) -> Result<(), OpenError> {
+) {
     node.store.set_level_0_tables(node.settings.get(Setting::CompactionTables));
-    let promise = read(&mut node.store, &*disk, PROMISE, "the promise made to a founding node")?;
     // What was read from the folder is certain to be durable only once this start is.
     node.cluster.resume_promise(promise, start_at);
     node.peers.settings_mut().written(start_at);
@@ -367,7 +404,6 @@ fn resume(
     // Finish as after any input, including the work of the Raft groups that were just opened.
     let concerns_groups = true;
     node.settle(now, concerns_groups, disk);
-    Ok(())
 }
 
 /// Refuses boot parameters that are out of range.

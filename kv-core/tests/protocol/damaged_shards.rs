@@ -6,7 +6,9 @@ use kv_core::model::id::{Index, ShardId};
 use kv_core::model::message::raft::RaftBody;
 use kv_core::model::request::strong::{Freshness, StrongReply};
 use kv_core::model::request::{Reply, Request};
+use kv_core::node::Node;
 use kv_core::primitives::hash;
+use kv_core::storage::disk::memory::MemoryDisk;
 
 use super::calls::has_raft;
 use super::damaged_tables::tables;
@@ -242,6 +244,7 @@ fn a_single_damaged_node_starts_only_with_the_data_it_needs() {
             net.disk(0).flip(file, offset, 3).expect("the file is long enough");
             let disk = net.disk(0).clone();
             if !net.opens(0, &disk) {
+                assert_refusal_changes_nothing(&mut net, disk);
                 refused += 1;
                 continue;
             }
@@ -259,6 +262,12 @@ fn a_single_damaged_node_starts_only_with_the_data_it_needs() {
         }
     }
     assert!(opened > 0 && refused > 0, "{opened} opened, {refused} refused");
+}
+
+fn assert_refusal_changes_nothing(net: &mut Net, mut disk: MemoryDisk) {
+    let writes_before = disk.operations();
+    let refusal = Node::open(net.boot(0).clone(), net.now, &mut disk).err();
+    assert_eq!(disk.operations(), writes_before, "{refusal:?}");
 }
 
 #[test]
