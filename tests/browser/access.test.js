@@ -70,8 +70,8 @@ for (const [width, height, colorScheme] of variants(SCREENS, 5)) {
     test('axe finds nothing serious in lessons', async ({ page, open }) => {
       for (const change of [
         () => open(),
-        () => open('?embed#learn/election/1'),
-        () => open('?present#learn/stale/1'),
+        () => open('?embed#figure/election/1'),
+        () => open('#figure/election/1'),
         () => open('#figure/stale/1').then(() => finish(page)),
         () => more(page),
         () =>

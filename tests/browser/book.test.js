@@ -187,10 +187,8 @@ test('a host that does not know the type of WebAssembly can serve the page', asy
 
 test('old addresses lead to their sections', async ({ page, server }) => {
   for (const [old, now] of [
-    ['#learn/overlap/4', 'raft/#coupon-2'],
     ['replication/#stale-2', 'replication/#stale'],
     ['order/#causality-3', 'order/#causality-2'],
-    ['#learn/lock/2', 'failures/#lock'],
     ['failures/#overwritten', 'raft/#overwritten'],
     ['raft/#fencing-token', 'failures/#lock'],
   ]) {
@@ -241,7 +239,6 @@ test('an address that nothing has offers the search', async ({ server }) => {
     'bloom-filters/',
     'storage/bloom/filter',
     'raft/#blom',
-    '#learn/bloomfilter/1',
     '#bloom-filters',
   ]) {
     await page.goto('about:blank');

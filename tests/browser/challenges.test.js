@@ -56,7 +56,7 @@ test('undo moves the sliders back, and the moves outlast a visit to another chal
 
 test('a projector shows the moves of the largest challenge', async ({ page, open }) => {
   await page.setViewportSize({ width: 1280, height: 720 });
-  await open('?present#challenge/figure-8');
+  await open('#challenge/figure-8');
   await expect(buttonOf(page, 'wait')).toBeInViewport({ ratio: 0.99 });
 });
 

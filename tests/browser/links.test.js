@@ -24,8 +24,8 @@ test('a link that cannot be opened says why, and Back returns to the run', async
   for (const [fragment, message] of [
     [forge().slice(0, -12), 'damaged or incomplete'],
     ['#run=AAAA', /damaged|cannot be read/],
-    [`#lab=${pack(' '.repeat(50_000_000))}`, 'too long'],
-    [`#lab=${pack('null')}`, 'valid demo'],
+    [`#figure/own/1/.${pack(' '.repeat(50_000_000))}`, 'too long'],
+    [`#figure/own/1/.${pack('null')}`, 'valid demo'],
     [forge({ captions: [[0, 'x'.repeat(5_000)]] }), 'valid demo'],
     [forge({}, { inputs: 7 }), 'recording is damaged'],
     [forge({}, { source: 'title x\ncluster nodes=60000\nlab' }), /line 2/i],

@@ -46,7 +46,7 @@ test('an own lesson is checked, and then plays from its link', async ({ page, se
 });
 
 test('a clicker walks from event to event, and through the book in its order @quick', async ({ page, open }) => {
-  await open('?present#learn/one-copy/1');
+  await open('#figure/one-copy/1');
   for (const [key, text] of [
     ['PageDown', /^\s*n3 crashed.\s*$/],
     ['PageDown', /got an error/],

@@ -62,7 +62,7 @@
 
   /** Shows what the current address names. `isPushed` is whether Back stays on this page. */
   function showCurrentAddress({ isPushed }: { isPushed: boolean }) {
-    const defaultFragment = mode === 'page' ? '' : '#learn';
+    const defaultFragment = mode === 'page' ? '' : '#figure';
     const address = parseAddress(currentFragment() || defaultFragment);
 
     // An old address, or an anchor of another chapter, leads to another page of the book.

@@ -9,7 +9,7 @@ test.each([
   ['#write-ahead-log', { kind: 'text' }],
   ['#challenges', { kind: 'text' }],
   ['#figure-8', { kind: 'text' }],
-  ['#learn/coupon/2', { kind: 'figure', name: 'coupon', step: 1, build: '', packed: '' }],
+  ['#figure/coupon/2', { kind: 'figure', name: 'coupon', step: 1, build: '', packed: '' }],
   ['#figure/cut-off/2/abc.xyz', { kind: 'figure', name: 'cut-off', step: 0, build: 'abc', packed: 'xyz' }],
   ['#figure/ring/2', { kind: 'figure', name: 'ring', step: 0, build: '', packed: '' }],
   ['#figure/ring/1/12-34.eJw', { kind: 'figure', name: 'ring', step: 0, build: '12-34', packed: 'eJw' }],

@@ -2,7 +2,7 @@
  * Reads and writes the addresses of the page.
  *
  * The fragment says what to show in front of the book's text, as in `#figure/stale/1`, and the query says in which mode,
- * as in `?embed`. Addresses of earlier releases keep working. What the visitor then does is kept by `saved/`.
+ * as in `?embed`. Addresses since release 0.4 keep working. What the visitor then does is kept by `saved/`.
  *
  * A link can carry a whole script or recorded run, as compressed text in the field `packed`. A recording plays the same
  * way only in the simulator that made it. So such a "share link" also names that `build`, and `openInEarlierRelease`
@@ -32,17 +32,13 @@ export type RunAddress =
 export type Address =
   RunAddress | { kind: 'write'; packed: string } | { kind: 'grade'; packed: string } | { kind: 'text' };
 
-/** `present` is from release 0.3, whose slides were a mode. */
-export type Mode = 'page' | 'embed' | 'present';
+export type Mode = 'page' | 'embed';
 
 /** The id of the element in which a page that was saved as one file has its address. */
 export const ADDRESS_ID = 'kv-address';
 
-/** Maps steps of earlier releases, as `NAME/STEP`, to where they are now: in another lesson, or in another step. */
+/** Maps steps that the links of release 0.4 name, as `NAME/STEP`, to where they are now. */
 const MOVED_STEPS: Record<string, string> = {
-  'overlap/3': 'coupon/1',
-  'overlap/4': 'coupon/2',
-  'attack/3': 'backwards/1',
   'stale/2': 'stale/1',
   'timeout/2': 'timeout/1',
   'siblings/2': 'siblings/1',
@@ -65,7 +61,6 @@ export function parseAddress(fragment: string): Address {
   const [, kind, separator, value = '', rest = ''] = /^#([a-z]+)([=/]|$)([^/]*)\/?(.*)/.exec(fragment) ?? [];
 
   switch (kind) {
-    case 'learn':
     case 'figure':
       return parseFigure(value, rest);
     case 'own':
@@ -75,8 +70,7 @@ export function parseAddress(fragment: string): Address {
     case 'scene':
       return value ? { kind, scene: value, seed: rest } : { kind: 'text' };
     case 'lab':
-      // Until release 0.4, the playground was the Lab.
-      if (separator === '=') return { kind: 'figure', name: 'own', step: 0, build: '', packed: value };
+      // In the links of release 0.4, the playground is the Lab.
       return value ? { kind: 'scene', scene: value, seed: rest } : parseTab(value, rest);
     case 'challenge':
       return separator === '=' ? { kind, name: '', packed: value } : { kind, name: value, packed: '' };
@@ -158,9 +152,7 @@ export function root(): string {
 }
 
 export function parseMode(search: string): Mode {
-  const query = new URLSearchParams(search);
-  if (query.has('embed')) return 'embed';
-  return query.has('present') ? 'present' : 'page';
+  return new URLSearchParams(search).has('embed') ? 'embed' : 'page';
 }
 
 /** Whether the address asks for the student's own variant of a challenge. */

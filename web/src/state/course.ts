@@ -97,14 +97,9 @@ export function sectionOf(entry: Entry | undefined, term?: string): string | nul
   return `${chapter.folder}/#${anchor}`;
 }
 
-/**
- * The place in the book to which a fragment should redirect, or null. That concerns the `#learn` addresses of earlier
- * releases, and anchors that are not on this page.
- */
+/** The place in the book to which an anchor that is not on this page should redirect, or null. */
 export function redirectFor(fragment: string): string | null {
   const address = parseAddress(fragment);
-  if (address.kind === 'figure' && fragment.startsWith('#learn')) return sectionOfStep(address.name, address.step);
-
   const anchor = fragment.slice(1);
   if (address.kind !== 'text' || document.getElementById(anchor)) return null;
 
@@ -112,7 +107,8 @@ export function redirectFor(fragment: string): string | null {
   // steps have moved, so the anchor is rewritten as an address.
   const [, lesson, step] = /^([a-z-]+)-(\d)$/.exec(anchor) ?? [];
   if (ENTRIES.some(({ kind, name }) => kind !== 'challenge' && name === lesson)) {
-    return redirectFor(`#learn/${lesson}/${step}`);
+    const figure = parseAddress(`#figure/${lesson}/${step}`);
+    if (figure.kind === 'figure') return sectionOfStep(entryNamed(figure.name), figure.step);
   }
 
   // Any other anchor may be the name or a term of a lesson on another page.
@@ -122,11 +118,8 @@ export function redirectFor(fragment: string): string | null {
   return sectionOf(entry);
 }
 
-/** The address of a lesson's step in the book. For an unknown lesson, that of a page which says that it is missing. */
-function sectionOfStep(lesson: string, step: number): string | null {
-  const entry = ENTRIES.find(({ name, kind }) => name === lesson && kind !== 'challenge');
-  if (entry === undefined) return `book/?missing=${lesson}`;
-
+/** The address of a lesson's step in the book. */
+function sectionOfStep(entry: Entry, step: number): string | null {
   const section = sectionOf(entry);
   // `step` counts from 0, and anchors count from 1. The first step has no number: `#stale`, then `#stale-2`.
   const isLaterStep = step > 0 && step < entry.steps;
