@@ -235,12 +235,7 @@ test('an address that nothing has offers the search', async ({ server }) => {
   // The shared context allows no failed requests.
   const browser = await chromium.launch(LAUNCH);
   const page = await browser.newPage();
-  for (const address of [
-    'bloom-filters/',
-    'storage/bloom/filter',
-    'raft/#blom',
-    '#bloom-filters',
-  ]) {
+  for (const address of ['bloom-filters/', 'storage/bloom/filter', 'raft/#blom', '#bloom-filters']) {
     await page.goto('about:blank');
     await page.goto(server.url + address, { waitUntil: 'commit' });
     await expect(page.getByRole('search'), address).toContainText(/Nothing has the address.*(Bloom filter|the index)/);
