@@ -25,12 +25,8 @@ from unittest import mock
 import kv_client
 from kv_client import Client, Compare, Conflict, Invalid, Step, Unavailable
 
-# The headers by which a client knows a node of release 0.4.0.
-NODE_HEADERS = {
-    "x-content-type-options": "nosniff",
-    "cross-origin-resource-policy": "same-origin",
-    "x-frame-options": "DENY",
-}
+# The header by which a client knows a node.
+NODE_HEADERS = {"kv-api": "1"}
 ADDRESS = sys.argv[1]
 client = Client(ADDRESS)
 strong = client.strong()

@@ -184,11 +184,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_form_of_a_record_gives_its_values_once() {
+    fn every_form_of_a_record_gives_its_values() {
         let siblings = json!([{ "value_base64": "YQ==" }, { "value_base64": "Yg==", "ttl_ms": 5 }]);
         for (json, values) in [
-            (json!({ "value_base64": "YQ==", "values_base64": ["YQ=="] }), &["a"][..]),
-            (json!({ "siblings": siblings, "values_base64": ["YQ==", "Yg=="] }), &["a", "b"]),
+            (json!({ "value_base64": "YQ==" }), &["a"][..]),
+            (json!({ "siblings": siblings }), &["a", "b"]),
             (json!({ "deleted": true }), &[]),
         ] {
             let record = Record::deserialize(&json).unwrap();

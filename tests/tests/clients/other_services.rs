@@ -9,13 +9,13 @@ use serde_json::json;
 
 use super::driver::{Language, Options, PATIENT};
 
-/// The last two have the headers that web frameworks commonly add.
+/// The last two have security headers that nodes send, too.
 pub(crate) const RESPONSES: [&str; 5] = [
     "200 OK\r\ncontent-type: application/json\r\ncontent-length: 15\r\n\r\n{\"status\":\"ok\"}",
     "204 No Content\r\n\r\n",
     "200 OK\r\ncontent-type: text/event-stream\r\ncontent-length: 7\r\n\r\nid: 1\n\n",
     "200 OK\r\nx-content-type-options: nosniff\r\nx-frame-options: DENY\r\ncontent-length: 6\r\n\r\n<html>",
-    "200 OK\r\nx-content-type-options: nosniff\r\nx-frame-options: SAMEORIGIN\r\n\
+    "200 OK\r\nx-content-type-options: nosniff\r\nx-frame-options: DENY\r\n\
      cross-origin-resource-policy: same-origin\r\ncontent-length: 6\r\n\r\n<html>",
 ];
 

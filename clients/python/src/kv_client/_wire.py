@@ -35,13 +35,6 @@ WAIT_MAX = 86_400.0
 CHUNK_BYTES = 64 << 10
 # Nodes send this header with each response.
 NODE_HEADER = "kv-api"
-# Nodes of release 0.4.0 do not send `NODE_HEADER`. They are recognized by having all three of these headers, which
-# common web frameworks do not by default.
-EARLIER_HEADERS = {
-    "x-content-type-options": "nosniff",
-    "cross-origin-resource-policy": "same-origin",
-    "x-frame-options": "DENY",
-}
 
 
 class NotSent(Exception):
@@ -135,17 +128,9 @@ def send(sock: socket.socket, address: Address, request: Request, patience: Pati
 
     # A wrong address may lead to some other web server, whose success must not pass for that of a node. The status 300
     # is a success too: it lists the siblings of a key, the values that concurrent writes have left.
-    if response.status <= HTTPStatus.MULTIPLE_CHOICES and not _is_from_node(response):
+    if response.status <= HTTPStatus.MULTIPLE_CHOICES and response.getheader(NODE_HEADER) is None:
         raise NotANode(response.status)
     return response
-
-
-def _is_from_node(response: HTTPResponse) -> bool:
-    if response.getheader(NODE_HEADER) is not None:
-        return True
-
-    # A gateway may add further values to a header.
-    return all(value in response.getheader(name, "") for name, value in EARLIER_HEADERS.items())
 
 
 def read_to_end(response: HTTPResponse) -> Response:

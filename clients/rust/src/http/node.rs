@@ -16,7 +16,7 @@ use ureq::{Agent, AsSendBody, Body};
 
 use super::connections::{Connections, NoResponse, read_to_end};
 use super::silence::HealthCheck;
-use super::{Address, HeaderMap, MEMBERSHIP, OwnCluster, Request, Response, StatusCode};
+use super::{Address, MEMBERSHIP, OwnCluster, Request, Response, StatusCode};
 use crate::{Error, ErrorKind, Result};
 
 /// How many idle connections to each node stay open for the next requests.
@@ -36,12 +36,6 @@ const UNANNOUNCED_BYTES_MAX: usize = 64 << 10;
 const NODE_HEADER: &str = "kv-api";
 /// The cluster that a response is from, or that a request is meant for.
 const CLUSTER_HEADER: &str = "kv-cluster";
-/// Nodes of release 0.4.0 are recognized by these headers instead. Common web frameworks lack at least one by default.
-const EARLIER_HEADERS: [(&str, &str); 3] = [
-    ("x-content-type-options", "nosniff"),
-    ("cross-origin-resource-policy", "same-origin"),
-    ("x-frame-options", "DENY"),
-];
 
 /// A node, and the connections to it.
 pub(crate) struct Node {
@@ -187,7 +181,7 @@ impl Node {
 
         // The status 300 is a success too: it lists the siblings of a key.
         let status = response.status();
-        if status <= StatusCode::MULTIPLE_CHOICES && !is_from_node(response.headers()) {
+        if status <= StatusCode::MULTIPLE_CHOICES && !response.headers().contains_key(NODE_HEADER) {
             return Err(request.lost(&format!(
                 "the response ({status}) of {} is not from a node; check the address, and that no gateway changes the headers",
                 self.address
@@ -266,18 +260,6 @@ fn exposure(address: &Address) -> Error {
         "a token or a password would travel in plain text to {address}; nothing was sent. Write https://{address}, or http://{address} if you trust the network"
     );
     Error::new(ErrorKind::Invalid, "usage", message)
-}
-
-fn is_from_node(headers: &HeaderMap) -> bool {
-    if headers.contains_key(NODE_HEADER) {
-        return true;
-    }
-
-    // A gateway may add further values to a header.
-    EARLIER_HEADERS.into_iter().all(|(name, expected)| {
-        let mut values = headers.get_all(name).iter();
-        values.any(|value| value.to_str().is_ok_and(|text| text.contains(expected)))
-    })
 }
 
 /// Why a TLS handshake has failed, and what to do.
