@@ -623,6 +623,7 @@ impl Cluster {
         self.repeat_merge(now, out);
         self.ask_to_return(out);
         self.update_own_entry(out);
+        self.finalize_baseline(out);
 
         for command in self.pending.commands(self.layout.as_ref()) {
             // Errors are temporary: either the layout that fulfils the change is on its way, or the leader
@@ -648,6 +649,7 @@ impl Cluster {
                     || !self.pending.is_empty()
                     || self.reports.has_settled_shards()
                     || self.has_outdated_entry(layout)
+                    || self.awaits_baseline(layout)
             }
         };
 

@@ -30,8 +30,8 @@
 //! The limits that decide replicated state, such as the lifetime of a session, are part of the format too. Replicas
 //! with different limits would apply the same log, and end up with different data.
 //!
-//! Records and log entries outlive the cluster version that wrote them. They must keep their meaning even when that
-//! version is no longer supported.
+//! Records and log entries outlive the cluster version that wrote them. They must keep their meaning in every later
+//! release.
 
 pub mod backup;
 pub(crate) mod causal;
@@ -51,19 +51,14 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::model::causality::Version;
-use crate::model::error::{Invalid, RequestError};
 use crate::model::message::Message;
 use crate::model::message::causal::CausalMessage;
-use crate::model::message::cluster::{ClusterCommand, ClusterMessage};
-use crate::model::message::eventual::EventualMessage;
-use crate::model::message::eventual::anti_entropy::AntiEntropy;
 use crate::model::message::gossip::GossipMessage;
 use crate::model::message::raft::{Manifest, Payload, RaftBody, RaftMessage};
-use crate::model::message::strong::{StrongMessage, StrongRefusal};
+use crate::model::message::strong::StrongMessage;
 use crate::model::release::ClusterVersion;
 use crate::model::request::strong::StrongRequest;
 use crate::model::ring::layout::Layout;
-use crate::model::ring::moves::Stage;
 use crate::model::settings::SettingsDocument;
 use crate::model::version::{Clock, Object};
 use crate::primitives::codec::{self, DecodeError};
@@ -190,25 +185,11 @@ pub fn decode_borrowed<'a, T: Record + Deserialize<'a>>(bytes: &'a [u8]) -> Resu
     }
 }
 
-/// The cluster version that a message needs: the oldest supported one whose nodes understand it. The simulator checks
-/// that no node with an earlier release gets the message.
+/// The cluster version that a release must know to understand a message. The simulator checks that no node with an
+/// earlier release gets the message.
 #[must_use]
 pub fn version_of(message: &Message) -> ClusterVersion {
     match message {
-        Message::Eventual(EventualMessage::AntiEntropy(
-            AntiEntropy::Census { .. } | AntiEntropy::Holdings { .. },
-        )) => ClusterVersion::CENSUS,
-        Message::Eventual(EventualMessage::Compare { .. } | EventualMessage::Compared { .. })
-        | Message::Cluster(ClusterMessage::Propose {
-            command: ClusterCommand::PartitionsSent { .. } | ClusterCommand::BeginPhase { .. },
-            ..
-        }) => ClusterVersion::PARTITION_MOVES,
-        Message::Cluster(ClusterMessage::Adopt(layout)) if moves_by_partition(layout) => {
-            ClusterVersion::PARTITION_MOVES
-        }
-        Message::Causal(
-            CausalMessage::CopyWithKeys { .. } | CausalMessage::PageWithKeys { .. },
-        ) => ClusterVersion::COPIES_WITH_KEYS,
         Message::Causal(CausalMessage::Stored(_) | CausalMessage::WrittenTwice { .. }) => {
             ClusterVersion::SECOND_DISK
         }
@@ -216,32 +197,11 @@ pub fn version_of(message: &Message) -> ClusterVersion {
         Message::Strong(messages) if messages.iter().any(names_session_owner) => {
             ClusterVersion::FAIR_SESSIONS
         }
-        Message::Raft(messages) if appends_any(messages, &[strong::Version6Command::TAG]) => {
+        Message::Raft(messages) if appends(messages, strong::Version6Command::TAG) => {
             ClusterVersion::FAIR_SESSIONS
         }
-        Message::Strong(messages) if messages.iter().any(refuses_reused_seq) => {
-            ClusterVersion::CHECKED_SESSIONS
-        }
-        Message::Raft(messages) if appends_any(messages, &[strong::LargeValueCommand::TAG]) => {
-            ClusterVersion::LARGE_VALUES
-        }
-        Message::Raft(messages) if appends_any(messages, &SESSION_COMMANDS) => {
-            ClusterVersion::CHECKED_SESSIONS
-        }
-        _ => ClusterVersion::OLDEST,
+        _ => ClusterVersion::BASELINE,
     }
-}
-
-fn moves_by_partition(layout: &Layout) -> bool {
-    layout.moving.as_ref().is_some_and(|moving| matches!(moving.stage, Stage::ByPartition { .. }))
-}
-
-/// Whether a message contains the error for a write number that a session has used before. Version 4 lacks that error.
-fn refuses_reused_seq(message: &StrongMessage) -> bool {
-    let StrongMessage::Answer { result: Err(StrongRefusal::Error(error)), .. } = message else {
-        return false;
-    };
-    matches!(error, RequestError::Invalid(Invalid::ReusedSeq { .. }))
 }
 
 fn names_session_owner(message: &StrongMessage) -> bool {
@@ -249,15 +209,12 @@ fn names_session_owner(message: &StrongMessage) -> bool {
     matches!(**request, StrongRequest::OpenSessionFor { .. })
 }
 
-/// The tags of the commands for sessions that version 4 cannot decode.
-const SESSION_COMMANDS: [u8; 2] = [strong::SessionCommand::TAG, strong::SessionStepwise::TAG];
-
-/// Whether any of the messages carries a log entry whose command has one of these tags.
-fn appends_any(messages: &[RaftMessage], tags: &[u8]) -> bool {
+/// Whether any of the messages carries a log entry whose command has this tag.
+fn appends(messages: &[RaftMessage], tag: u8) -> bool {
     messages.iter().any(|message| {
         let RaftBody::Append { entries, .. } = &message.body else { return false };
         entries.iter().any(|entry| match &entry.payload {
-            Payload::Command(command) => command.first().is_some_and(|tag| tags.contains(tag)),
+            Payload::Command(command) => command.first() == Some(&tag),
             Payload::Empty | Payload::Membership(_) => false,
         })
     })

@@ -43,4 +43,5 @@ mod slow_reads;
 mod stragglers;
 mod strong;
 mod undecodable;
+mod upgrades;
 mod watch;

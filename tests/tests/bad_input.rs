@@ -242,7 +242,10 @@ fn invalid_messages_from_a_peer_only_close_its_connection() {
     let mut other_version = encode_frame(&hello("outsider"));
     other_version[0] = 99;
     let complete = encode_frame(&hello("outsider"));
+    let mut too_old = hello("outsider");
+    too_old.0.release.newest = ClusterVersion::OLDEST;
     let invalid = [
+        vec![binary(encode_frame(&too_old))],
         vec![Frame::Text("hello".into())],
         vec![binary((0..=255).collect())],
         vec![binary(Vec::new())],
@@ -262,9 +265,13 @@ fn invalid_messages_from_a_peer_only_close_its_connection() {
     let line = format!("kv_nonsense_total {count}");
     wait_for_text(&line, || node.fetch("/metrics").text());
     let log = node.log();
-    for text in
-        ["protocol version 99", "give each node a --name", "it sent a text frame", "another node"]
-    {
+    for text in [
+        "protocol version 99",
+        "give each node a --name",
+        "it sent a text frame",
+        "another node",
+        "the release of outsider is too old",
+    ] {
         assert_contains(&log, text);
     }
     assert!(!log.contains("panicked"), "{log}");

@@ -96,8 +96,7 @@ pub enum Unusable {
     NoCluster,
     /// This release does not know its formats.
     #[error(
-        "its cluster has version {0}, which this release does not support; use the release that the node ran. \
-         For version 3, use release 0.4.0"
+        "its cluster has version {0}, which this release does not support; use the release that the node ran"
     )]
     Version(ClusterVersion),
 }

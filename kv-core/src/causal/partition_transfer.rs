@@ -21,7 +21,7 @@
 //! seen a value but no longer lists its key, and may have removed a tombstone for it, the replica removes the value.
 //!
 //! A replica that lacks whole partitions first copies from one of their holders alone. The other members then leave out
-//! what it has got there. Before cluster version 5, they cannot list a key without its write, so all send everything.
+//! what it has got there.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -37,7 +37,6 @@ use crate::model::causality::{Seen, Span, partition_of};
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::CorrelationId;
 use crate::model::message::causal::{CausalMessage, Update};
-use crate::model::release::ClusterVersion;
 use crate::model::request::causal::Cursor;
 use crate::model::time::{Micros, Mono};
 
@@ -116,20 +115,19 @@ impl RunningCopy {
     }
 
     /// The request for the current page.
-    fn request(&self, env: &Env<'_>, claims: &Claims) -> CausalMessage {
+    fn request(&self, claims: &Claims) -> CausalMessage {
         let Self { correlation, served, .. } = *self;
         let generation = claims.state().generation;
         let start = self.start.clone();
         let mut seen = Box::new(claims.state().seen.clone());
 
         let needs_keys = served != claims.span();
-        if needs_keys && ClusterVersion::COPIES_WITH_KEYS <= env.layout.version {
+        if needs_keys {
             seen.keep_only(claims.span());
             return CausalMessage::CopyWithKeys { correlation, generation, start, seen, served };
         }
 
-        // The source leaves out the writes in `seen`. So name only those of the served partitions, and it sends all
-        // writes of the others.
+        // The source leaves out the writes in `seen`.
         seen.keep_only(served);
         CausalMessage::Copy { correlation, generation, start, seen }
     }
@@ -216,7 +214,7 @@ impl Copies {
                 copy.ask_again_at = env.now.mono + Micros(BUSY_TICK.0 * pause_ticks);
 
                 // The request depends on nothing in the log, so it need not wait for a sync.
-                let request = copy.request(env, claims);
+                let request = copy.request(claims);
                 send(env.out, *source, LogPosition::START, request);
             }
         }
@@ -225,10 +223,6 @@ impl Copies {
     /// The source to copy from alone for now: a member that holds partitions which this replica lacks as a whole. The
     /// one that has got furthest is preferred. `None` if there is none, so that all sources are asked.
     fn first_source(&self, env: &Env<'_>, claims: &Claims) -> Option<NodeId> {
-        if env.layout.version < ClusterVersion::COPIES_WITH_KEYS {
-            return None;
-        }
-
         let sharding = &env.layout.causal;
         let holds_lacking_partitions = |source: NodeId| {
             let shared = sharding.settled_span(source).intersection(claims.span());

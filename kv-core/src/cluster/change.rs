@@ -336,7 +336,7 @@ fn move_to_replicas(layout: &mut Layout, replicas: u64, new_epoch: Epoch) {
     moving.since = new_epoch;
     moving.done.clear();
 
-    // A move that began before the upgrade was finalized also ends by the earlier rules.
+    // A move that began with version 4 also ends by the rules of that version.
     let began_earlier = before.moving.as_ref().is_some_and(|moving| moving.stage == Stage::Copy);
     let is_by_partition = ClusterVersion::PARTITION_MOVES <= layout.version && !began_earlier;
     if is_by_partition && is_given_up(layout, &moving) {
@@ -421,6 +421,7 @@ mod tests {
 
     use super::*;
     use crate::model::id::{Incarnation, PartitionId, ShardId};
+    use crate::model::ring::moves::{MovePhase, PartitionMove, PhaseId};
 
     fn add(name: &str, incarnation: u64) -> ClusterCommand {
         ClusterCommand::AddMember {
@@ -441,7 +442,10 @@ mod tests {
         }
     }
 
-    fn founded() -> Layout {
+    /// In the first of these, a move has stages. In the second, each partition moves by itself.
+    const VERSIONS: [ClusterVersion; 2] = [ClusterVersion::OLDEST, ClusterVersion::NEWEST];
+
+    fn founded(version: ClusterVersion) -> Layout {
         let member = Member {
             name: "n1".to_string(),
             incarnation: Incarnation(1),
@@ -456,24 +460,44 @@ mod tests {
         let shards = 2;
         let founded =
             found(ClusterId(1), NodeId::of_name("n1"), member, partitions, replicas, shards);
-        // These tests are about the stages. `tests/protocol/moves.rs` covers partitions that move by themselves.
-        Layout { version: ClusterVersion::OLDEST, ..founded }
+        Layout { version, ..founded }
     }
 
     fn after(layout: &Layout, command: &ClusterCommand) -> Layout {
         apply(layout, command).unwrap().unwrap_or_else(|| layout.clone())
     }
 
-    /// Lets all members report until the move has ended. Returns the layouts in between.
-    fn move_steps(layout: Layout) -> Vec<Layout> {
-        let mut steps = alloc::vec![layout];
-        while let Some(moving) = steps.last().and_then(|layout| layout.moving.clone()) {
-            let mut layout = steps[steps.len() - 1].clone();
-            for node in layout.members.clone().into_keys() {
-                layout = after(&layout, &ClusterCommand::MoveDone { node, since: moving.since });
-            }
-            assert!(layout.epoch > steps[steps.len() - 1].epoch);
-            steps.push(layout);
+    fn partitions() -> impl Iterator<Item = PartitionId> {
+        (0..8).map(PartitionId)
+    }
+
+    /// The commands with which healthy members end the present stage of a move, or take its next step.
+    fn reports(layout: &Layout, moving: &Move) -> Vec<ClusterCommand> {
+        let mut commands = partition_moves::next_phases(layout, |_| true, |_| true);
+        if !commands.is_empty() {
+            return commands;
+        }
+
+        let phases = moving
+            .partitions()
+            .map(|(partition, PartitionMove { since, .. })| PhaseId { partition, since: *since });
+        let phases: Vec<PhaseId> = phases.collect();
+        for &node in layout.members.keys() {
+            commands.push(ClusterCommand::PartitionsSent { sender: node, phases: phases.clone() });
+            commands.push(ClusterCommand::MoveDone { node, since: moving.since });
+        }
+        commands
+    }
+
+    /// Lets all members report until the move has ended. Returns the layouts from the first to the last.
+    fn move_steps(mut layout: Layout) -> Vec<Layout> {
+        let mut steps = vec![layout.clone()];
+        while let Some(moving) = &layout.moving {
+            let commands = reports(&layout, moving);
+            let next = commands.iter().fold(layout.clone(), |next, command| after(&next, command));
+            assert_ne!(next, layout, "the move goes on");
+            layout = next;
+            steps.push(layout.clone());
         }
         steps
     }
@@ -482,118 +506,159 @@ mod tests {
         move_steps(layout).pop().unwrap()
     }
 
+    /// Takes a move to its second half: the stage `Switch`, or the phase `Joint`.
+    fn switching(layout: Layout) -> Layout {
+        let is_joint = |moving: &PartitionMove| moving.phase == MovePhase::Joint;
+        let has_switched = |layout: &Layout| {
+            layout.is_switching()
+                || partitions()
+                    .all(|partition| layout.partition_move(partition).is_some_and(is_joint))
+        };
+        move_steps(layout).into_iter().find(has_switched).expect("the move has a second half")
+    }
+
+    /// The sets of owners of which a request needs a quorum each.
+    fn counted_sets(layout: &Layout, partition: PartitionId) -> Vec<BTreeSet<NodeId>> {
+        let counted = layout.counted_owners(partition);
+        let sets = [counted.readers, counted.others].into_iter().filter(|set| !set.is_empty());
+        sets.map(BTreeSet::from_iter).collect()
+    }
+
+    /// Requires that a read under one of two successive layouts meets each write under the other.
+    fn assert_quorums_meet(one: &Layout, other: &Layout) {
+        for partition in partitions() {
+            let other_sets = counted_sets(other, partition);
+            let sets = counted_sets(one, partition);
+            assert!(sets.iter().any(|set| other_sets.contains(set)), "{sets:?}, {other_sets:?}");
+
+            // In `Joint`, a departing owner is a reader until its partition is at rest.
+            let writers = other.writers(partition);
+            let phase = one.partition_move(partition).map(|moving| moving.phase);
+            let has_arrived = phase == Some(MovePhase::Joint) && !other.is_moving(partition);
+            let readers = if has_arrived { one.owners(partition) } else { one.readers(partition) };
+            assert!(readers.iter().all(|node| writers.contains(node)));
+        }
+    }
+
     #[test]
     fn while_partitions_move_every_reader_receives_all_writes() {
-        let mut layout = founded();
-        for command in [
-            add("n2", 2),
-            add("n3", 3),
-            add("n4", 4),
-            update("n2", 1, "a"),
-            update("n3", 4, "a"),
-            update("n2", 2, "b"),
-        ] {
-            let mut steps = move_steps(after(&layout, &command));
-            assert!(steps.len() > 1, "partitions move");
-            steps.insert(0, layout);
-            for pair in steps.windows(2) {
-                for partition in (0..8).map(PartitionId) {
-                    let writers = pair[1].writers(partition);
-                    assert!(pair[0].readers(partition).iter().all(|node| writers.contains(node)));
-                    let writers = pair[0].writers(partition);
-                    assert!(pair[1].readers(partition).iter().all(|node| writers.contains(node)));
+        for version in VERSIONS {
+            let mut layout = founded(version);
+            for command in [
+                add("n2", 2),
+                add("n3", 3),
+                add("n4", 4),
+                update("n2", 1, "a"),
+                update("n3", 4, "a"),
+                update("n2", 2, "b"),
+            ] {
+                let mut steps = move_steps(after(&layout, &command));
+                // A move by partition is left out if no partition gets other owners.
+                let last = &steps[steps.len() - 1];
+                let keeps_owners = partitions().all(|partition| {
+                    counted_sets(&layout, partition) == counted_sets(last, partition)
+                });
+                let may_rest = keeps_owners && version == ClusterVersion::NEWEST;
+                assert!(steps.len() > 1 || may_rest, "partitions move");
+
+                steps.insert(0, layout);
+                for pair in steps.windows(2) {
+                    assert_quorums_meet(&pair[0], &pair[1]);
+                    assert_quorums_meet(&pair[1], &pair[0]);
                 }
+                layout = steps.pop().unwrap();
             }
-            layout = steps.into_iter().next_back().unwrap();
+            assert_eq!(layout.members.len(), 4);
+            assert_eq!(layout.owners(PartitionId(0)).len(), 3);
         }
-        assert_eq!(layout.members.len(), 4);
-        assert_eq!(layout.owners(PartitionId(0)).len(), 3);
     }
 
     #[test]
     fn a_weight_stated_while_a_move_switches_over_leads_to_another_move() {
-        let mut layout = after(&founded(), &add("n2", 2));
-        let since = layout.epoch;
-        for node in ["n1", "n2"].map(NodeId::of_name) {
-            layout = after(&layout, &ClusterCommand::MoveDone { node, since });
+        for version in VERSIONS {
+            let layout = switching(after(&founded(version), &add("n2", 2)));
+            let layout = settled(after(&layout, &update("n2", 3, "")));
+            let claims = |name| {
+                let claimants = partitions().map(|partition| layout.ring.claimant(partition));
+                claimants.filter(|claimant| *claimant == Some(NodeId::of_name(name))).count()
+            };
+            assert_eq!([claims("n1"), claims("n2")], [2, 6]);
+            assert_eq!(apply(&layout, &update("n2", 3, "")), Ok(None), "nothing has changed");
+            assert_eq!(apply(&layout, &update("n2", 0, "")), Ok(None), "there is no such weight");
         }
-        assert!(layout.is_switching());
-        layout = settled(after(&layout, &update("n2", 3, "")));
-        let claims = |name| {
-            let claimants = (0..8).map(|partition| layout.ring.claimant(PartitionId(partition)));
-            claimants.filter(|claimant| *claimant == Some(NodeId::of_name(name))).count()
-        };
-        assert_eq!([claims("n1"), claims("n2")], [2, 6]);
-        assert_eq!(apply(&layout, &update("n2", 3, "")), Ok(None), "nothing has changed");
-        assert_eq!(apply(&layout, &update("n2", 0, "")), Ok(None), "there is no such weight");
     }
 
     #[test]
     fn reads_use_the_old_owners_until_the_copy_is_complete() {
-        let moving = after(&founded(), &add("n2", 2));
-        let n1 = NodeId::of_name("n1");
-        for partition in (0..8).map(PartitionId) {
-            assert_eq!(moving.readers(partition), [n1]);
-            assert_eq!(moving.writers(partition).len(), 2);
+        for version in VERSIONS {
+            let moving = after(&founded(version), &add("n2", 2));
+            let n1 = NodeId::of_name("n1");
+            for partition in partitions() {
+                assert_eq!(moving.readers(partition), [n1]);
+                assert_eq!(moving.writers(partition).len(), 2);
+            }
         }
     }
 
     #[test]
     fn a_member_added_while_a_move_switches_over_gets_its_own_move() {
-        let copying = after(&founded(), &add("n2", 2));
-        let since = copying.moving.as_ref().unwrap().since;
-        let mut layout = copying;
-        for node in [NodeId::of_name("n1"), NodeId::of_name("n2")] {
-            layout = after(&layout, &ClusterCommand::MoveDone { node, since });
+        for version in VERSIONS {
+            let before = switching(after(&founded(version), &add("n2", 2)));
+            let layout = after(&before, &add("n3", 3));
+            let keeps_target = layout.ring == before.ring;
+            assert_eq!(keeps_target, version == ClusterVersion::OLDEST, "only a stage ends first");
+
+            let layout = settled(layout);
+            assert_eq!(layout.owners(PartitionId(3)).len(), 3);
+            assert!(ring_fits_members(&layout));
         }
-        assert!(layout.is_switching());
-        let ring = layout.ring.clone();
-        layout = after(&layout, &add("n3", 3));
-        assert_eq!(layout.ring, ring);
-        layout = settled(layout);
-        assert_eq!(layout.owners(PartitionId(3)).len(), 3);
-        assert!(ring_fits_members(&layout));
     }
 
     #[test]
     fn a_wiped_member_is_not_a_reader_until_it_has_its_data_again() {
-        let mut layout = settled(after(&founded(), &add("n2", 2)));
-        layout = settled(after(&layout, &add("n3", 3)));
-        let n3 = NodeId::of_name("n3");
-        let replaced = after(&layout, &add("n3", 33));
-        for partition in (0..8).map(PartitionId) {
-            assert!(!replaced.readers(partition).contains(&n3));
-            assert!(replaced.writers(partition).contains(&n3));
+        for version in VERSIONS {
+            let mut layout = settled(after(&founded(version), &add("n2", 2)));
+            layout = settled(after(&layout, &add("n3", 3)));
+            let n3 = NodeId::of_name("n3");
+            let replaced = after(&layout, &add("n3", 33));
+            for partition in partitions() {
+                assert!(!replaced.readers(partition).contains(&n3));
+                assert!(replaced.writers(partition).contains(&n3));
+            }
+            let done = settled(replaced);
+            assert!(done.readers(PartitionId(0)).contains(&n3));
         }
-        let done = settled(replaced);
-        assert!(done.readers(PartitionId(0)).contains(&n3));
     }
 
     #[test]
     fn an_owner_wiped_while_a_move_switches_over_counts_for_no_quorum() {
-        let mut layout = settled(after(&founded(), &add("n2", 2)));
-        layout = after(&layout, &add("n3", 3));
-        let since = layout.moving.as_ref().unwrap().since;
-        for node in layout.members.clone().into_keys() {
-            layout = after(&layout, &ClusterCommand::MoveDone { node, since });
-        }
-        assert!(layout.is_switching());
-        layout = after(&layout, &add("n3", 33));
-        for partition in (0..8).map(PartitionId) {
-            let counted = layout.counted_owners(partition);
-            assert!(!counted.others.contains(&NodeId::of_name("n3")));
-            assert_eq!(layout.readers(partition).len(), 2);
-            assert!(layout.writers(partition).contains(&NodeId::of_name("n3")));
+        for version in VERSIONS {
+            let mut layout = settled(after(&founded(version), &add("n2", 2)));
+            layout = switching(after(&layout, &add("n3", 3)));
+            layout = after(&layout, &add("n3", 33));
+            for partition in partitions() {
+                let counted = layout.counted_owners(partition);
+                assert!(!counted.others.contains(&NodeId::of_name("n3")));
+                assert_eq!(layout.readers(partition).len(), 2);
+                assert!(layout.writers(partition).contains(&NodeId::of_name("n3")));
+            }
         }
     }
 
     #[test]
     fn late_and_invalid_reports_change_nothing() {
-        let layout = after(&founded(), &add("n2", 2));
-        let n1 = NodeId::of_name("n1");
-        for (node, since) in [(n1, Epoch(1)), (NodeId(99), Epoch(2)), (n1, Epoch(2))] {
-            let next = after(&layout, &ClusterCommand::MoveDone { node, since });
-            assert_eq!(next.epoch, layout.epoch);
+        for version in VERSIONS {
+            let layout = after(&founded(version), &add("n2", 2));
+            let n1 = NodeId::of_name("n1");
+            for (node, since) in [(n1, Epoch(1)), (NodeId(99), Epoch(2)), (n1, Epoch(2))] {
+                let next = after(&layout, &ClusterCommand::MoveDone { node, since });
+                assert_eq!(next.epoch, layout.epoch);
+            }
+            for (sender, since) in [(n1, Epoch(1)), (NodeId(99), Epoch(2))] {
+                let phases = partitions().map(|partition| PhaseId { partition, since }).collect();
+                let report = ClusterCommand::PartitionsSent { sender, phases };
+                assert_eq!(apply(&layout, &report), Ok(None));
+            }
         }
     }
 
@@ -604,30 +669,38 @@ mod tests {
         let n1 = NodeId::of_name("n1");
         let remove = |force| ClusterCommand::RemoveMember { node: n1, force };
         let drained = ClusterCommand::MemberDrained { node: n1 };
-        let mut layout = after(&settled(after(&founded(), &add("n2", 2))), &remove(false));
-        assert_eq!(layout.staying().collect::<Vec<_>>(), [NodeId::of_name("n2")]);
-        assert_eq!(apply(&layout, &remove(false)), Ok(None), "it is already leaving");
-        assert_eq!(apply(&layout, &drained), Ok(None), "its partitions have not moved");
-        let since = layout.epoch;
-        layout = settled(layout);
-        assert_eq!(apply(&layout, &drained), Ok(None), "its shards have not moved");
-        layout = after(&layout, &settled_shard(0, since));
-        layout = after(&layout, &settled_shard(1, Epoch(1)));
-        layout = after(&layout, &settled_shard(7, since));
-        assert_eq!(layout.first_unsettled_shard(), Some(ShardId(1)), "an old report is ignored");
-        layout = after(&layout, &settled_shard(1, since));
-        layout = after(&layout, &drained);
-        assert!(!layout.members.contains_key(&n1));
 
-        let forced = after(&after(&founded(), &add("n2", 2)), &remove(true));
-        assert!(!forced.members.contains_key(&n1), "a forced removal is immediate");
-        let wiped = after(&after(&founded(), &add("n2", 2)), &add("n2", 3));
-        assert_eq!(wiped.shards[0].since, wiped.epoch, "the new data folder has no shards yet");
+        for version in VERSIONS {
+            let joining = after(&founded(version), &add("n2", 2));
+            let mut layout = after(&settled(joining.clone()), &remove(false));
+            assert_eq!(layout.staying().collect::<Vec<_>>(), [NodeId::of_name("n2")]);
+            assert_eq!(apply(&layout, &remove(false)), Ok(None), "it is already leaving");
+            assert_eq!(apply(&layout, &drained), Ok(None), "its partitions have not moved");
+            let since = layout.epoch;
+            layout = settled(layout);
+            assert_eq!(apply(&layout, &drained), Ok(None), "its shards have not moved");
+            layout = after(&layout, &settled_shard(0, since));
+            layout = after(&layout, &settled_shard(1, Epoch(1)));
+            layout = after(&layout, &settled_shard(7, since));
+            assert_eq!(
+                layout.first_unsettled_shard(),
+                Some(ShardId(1)),
+                "an old report is ignored"
+            );
+            layout = after(&layout, &settled_shard(1, since));
+            layout = after(&layout, &drained);
+            assert!(!layout.members.contains_key(&n1));
+
+            let forced = after(&joining, &remove(true));
+            assert!(!forced.members.contains_key(&n1), "a forced removal is immediate");
+            let wiped = after(&joining, &add("n2", 3));
+            assert_eq!(wiped.shards[0].since, wiped.epoch, "the new data folder has no shards yet");
+        }
     }
 
     #[test]
     fn invalid_commands_are_refused_with_a_reason() {
-        let layout = founded();
+        let layout = founded(ClusterVersion::NEWEST);
         let error = |command| apply(&layout, &command).unwrap_err().to_string();
         let remove = |node| ClusterCommand::RemoveMember { node, force: false };
         let only = NodeId::of_name("n1");

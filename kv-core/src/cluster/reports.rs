@@ -7,6 +7,7 @@
 //! - A shard of `strong` that this member leads has *settled* on its assigned voters.
 //! - A leaving member is *drained*: nothing needs it any more. Only the leader of the metadata group says that.
 //! - This member's *entry* in the layout is outdated: it was started with another address, weight, zone or release.
+//! - All members support the *baseline*, and the cluster can have that version. Only the leader says that.
 //!
 //! Any report may be lost, so the retry timer of `Cluster` repeats each one until the layout shows its effect.
 
@@ -18,6 +19,7 @@ use crate::io::outbox::Outbox;
 use crate::model::id::{Epoch, NodeId, ShardId};
 use crate::model::message::Hello;
 use crate::model::message::cluster::ClusterCommand;
+use crate::model::release::ClusterVersion;
 use crate::model::ring::layout::Layout;
 use crate::model::ring::moves::{MovePhase, PhaseId};
 use crate::model::settings::Settings;
@@ -266,6 +268,22 @@ impl Cluster {
             let _ = self
                 .propose(ClusterCommand::UpdateMember { node, address, placement, release }, out);
         }
+    }
+
+    /// As the leader, raises an older cluster version to [`ClusterVersion::BASELINE`]. That needs no operator, because
+    /// it takes away no rollback: a release that lacks this version gets no link anyway.
+    pub(super) fn finalize_baseline(&mut self, out: &mut Outbox) {
+        let leads = self.leader == Some(self.me.node);
+        if leads && self.layout.as_ref().is_some_and(|layout| self.awaits_baseline(layout)) {
+            // This is refused, and repeated, while the entry of a member still names such a release.
+            let _ = self.propose(ClusterCommand::Finalize(ClusterVersion::BASELINE), out);
+        }
+    }
+
+    /// Whether the cluster has yet to reach the baseline, and this node could take it there.
+    pub(super) fn awaits_baseline(&self, layout: &Layout) -> bool {
+        let baseline = ClusterVersion::BASELINE;
+        layout.version < baseline && self.me.release.supports(baseline)
     }
 }
 

@@ -327,7 +327,7 @@ impl ActiveCoordinator<'_, '_> {
             return self.restart_read_with_new_id(correlation);
         }
 
-        // A reader that has just started, or runs release 0.4.0, may have refused the earlier epoch all the same.
+        // A reader that has just started may have refused the earlier epoch all the same.
         let me = self.replica.id();
         let others = Vec::from_iter(call.readers.asked().filter(|node| *node != me));
         for node in others {

@@ -210,7 +210,7 @@ pub enum EventKind {
         /// Whether clients must authenticate.
         enabled: bool,
     },
-    /// An operator has finalized an upgrade, and the cluster has this version now.
+    /// An upgrade was finalized, and the cluster has this version now.
     Upgraded(ClusterVersion),
     /// A shard of `strong` has lost its majority and was recovered. The shard goes on with this node's replica.
     ShardRecovered {

@@ -4,6 +4,9 @@
 //! which formats they use. A node reads everything that its release knows, but writes and sends only what the cluster
 //! version allows. So two releases can share a cluster during an upgrade, and a node can go back to the earlier release
 //! until an operator raises the cluster version.
+//!
+//! Stored data lasts longer than that: a release opens every folder from [`ClusterVersion::OLDEST`] on, but has links
+//! only to releases that know [`ClusterVersion::BASELINE`].
 
 use alloc::string::String;
 use core::fmt;
@@ -16,21 +19,8 @@ pub struct ClusterVersion(pub u16);
 
 /// Each feature has a constant for the first version in which nodes may use it.
 impl ClusterVersion {
-    /// Lets an owner of `eventual` ask all members what they hold of a partition.
-    pub const CENSUS: Self = Self(5);
-    /// Lets a session of `strong` remember a digest of each request, and answers of any size. Also lets a shard end an
-    /// old session to make room for a new one.
-    pub const CHECKED_SESSIONS: Self = Self(5);
-    /// Lets a replica of `causal` copy its new partitions from one source, and only their keys from the others.
-    pub const COPIES_WITH_KEYS: Self = Self(5);
-    /// Lets a shard of `strong` store a large value apart from the record of its key.
-    pub const LARGE_VALUES: Self = Self(5);
-    /// Lets the event ids of `strong` and the cursors of backups name their cluster.
-    pub const MARKED_POSITIONS: Self = Self(5);
-    /// Lets each partition of `eventual` move by itself, and its sender compare Merkle trees with the receiver.
+    /// Lets each partition of `eventual` move by itself.
     pub const PARTITION_MOVES: Self = Self(5);
-    /// Lets the scans and watches of `eventual` send each value only once. The proxy of 0.4.0 needs a second copy.
-    pub const VALUES_ONCE: Self = Self(5);
     /// Lets a write of `causal` wait for a second disk, and adds the setting for that.
     pub const SECOND_DISK: Self = Self(6);
     /// Lets a full shard of `strong` choose the session to end by its use and by its client.
@@ -41,8 +31,11 @@ impl ClusterVersion {
     pub const NAMED_CLUSTER: Self = Self(6);
     /// Lets a node store the jumps of its wall clock.
     pub const CLOCK_JUMPS: Self = Self(6);
-    /// The oldest version that this release supports.
+    /// The oldest version whose data folders open. Users have such folders, so this number never rises.
     pub const OLDEST: Self = Self(4);
+    /// The version that the release of every linked node must know. Nodes use its messages and commands without a
+    /// check, and a cluster with an older version goes to this one by itself.
+    pub const BASELINE: Self = Self(5);
     /// The newest version that this release supports. New clusters begin with it.
     pub const NEWEST: Self = Self(6);
 }
@@ -67,6 +60,12 @@ impl Release {
     #[must_use]
     pub fn supports(&self, version: ClusterVersion) -> bool {
         (self.oldest..=self.newest).contains(&version) && self.name.len() <= Self::NAME_BYTES_MAX
+    }
+
+    /// Whether a node with this release may have a link. An older one could not decode what it would be sent.
+    #[must_use]
+    pub fn may_link(&self) -> bool {
+        ClusterVersion::BASELINE <= self.newest
     }
 }
 

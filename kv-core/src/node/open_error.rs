@@ -61,8 +61,7 @@ impl fmt::Display for OpenError {
             Self::Unreadable(what) => write!(
                 f,
                 "the data folder was written by another release ({what} cannot be read); nothing \
-                 was changed. Start the release that wrote it. If that is older than 0.4.0, \
-                 docs/upgrades.md lists the releases to go through"
+                 was changed. Start the release that wrote it"
             ),
             Self::Damaged(what, fault) => write!(
                 f,
@@ -82,9 +81,7 @@ impl fmt::Display for OpenError {
             Self::Version { version, release: Release { oldest, .. } } => write!(
                 f,
                 "its cluster has version {version}, but this program needs at least version \
-                 {oldest}; nothing was changed. Start all members with release 0.4.0, run kv \
-                 upgrade finalize, and then return to this program. Before version 3, begin with \
-                 the steps in docs/upgrades.md"
+                 {oldest}; nothing was changed. docs/upgrades.md lists the releases to go through"
             ),
             Self::LogOutdated => write!(
                 f,

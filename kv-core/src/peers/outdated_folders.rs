@@ -38,7 +38,6 @@ use crate::model::event::{DropReason, EventKind};
 use crate::model::id::{BootCount, Epoch, Incarnation, LogPosition, NodeId, Replica};
 use crate::model::message::folder::{FolderCheck, Mark, Start};
 use crate::model::message::{Envelope, Hello, Lane, Message};
-use crate::model::release::ClusterVersion;
 use crate::model::request::Request;
 use crate::model::request::admin::AdminRequest;
 use crate::model::ring::layout::Layout;
@@ -244,9 +243,8 @@ impl FolderChecks {
     /// Begins the check of a new link. Two new folders need none, because they have no past.
     pub fn on_link_up(&mut self, env: &mut Env<'_>, peer: Hello) {
         let node = peer.node;
-        let can_check = release_checks_folders(&peer);
         let is_unknown = has_new_folder(&peer) && self.record.mark(peer.replica()).is_none();
-        if can_check && is_unknown {
+        if is_unknown {
             // A new folder has promised nothing yet, so its mark is batch 0 of its first start. The id of that start is
             // always the folder's incarnation, so no check is needed to learn it.
             let mark = Mark { boot: peer.boot, start: peer.incarnation.0, seq: 0 };
@@ -255,16 +253,16 @@ impl FolderChecks {
         self.links.insert(node, Link { peer, state: LinkState::Unchecked });
 
         let are_both_new = is_unknown && has_new_folder(env.me);
-        if can_check && !are_both_new {
+        if !are_both_new {
             self.send_check(env, node);
         }
 
-        // Wait for the peer's check, unless its release sends none, or its folder is new and has no past to check.
-        if can_check && !is_unknown {
-            self.ask_timer.set_by(env.now + CHECK_WAIT);
-        } else {
+        // Wait for the peer's check, unless its folder is new and has no past to check.
+        if is_unknown {
             self.open_link(node);
             self.end_start_if_checked(env);
+        } else {
+            self.ask_timer.set_by(env.now + CHECK_WAIT);
         }
     }
 
@@ -287,11 +285,9 @@ impl FolderChecks {
             return false;
         }
 
-        if release_checks_folders(&link.peer) {
-            let sender = Replica { node: envelope.from, incarnation: envelope.incarnation };
-            self.record.raise_mark(sender, envelope.id.durable_seq());
-            self.save_later(now);
-        }
+        let sender = Replica { node: envelope.from, incarnation: envelope.incarnation };
+        self.record.raise_mark(sender, envelope.id.durable_seq());
+        self.save_later(now);
         true
     }
 
@@ -539,9 +535,7 @@ impl FolderChecks {
         }
 
         for node in self.nodes_where(|_| true) {
-            if self.peer(node).is_some_and(release_checks_folders) {
-                self.send_check(env, node);
-            }
+            self.send_check(env, node);
         }
         for node in self.nodes_where(|state| state == LinkState::Passed) {
             self.open_link(node);
@@ -594,12 +588,6 @@ impl FolderChecks {
     fn nodes_where(&self, is_wanted: impl Fn(LinkState) -> bool) -> Vec<NodeId> {
         self.links.iter().filter(|(_, link)| is_wanted(link.state)).map(|(node, _)| *node).collect()
     }
-}
-
-/// Whether a node's release takes part in the checks. A node that is too old gets its link unchecked, so that its join
-/// is refused with a reason.
-fn release_checks_folders(node: &Hello) -> bool {
-    ClusterVersion::OLDEST <= node.release.newest
 }
 
 /// Whether a node runs on its folder for the first time, and is in no cluster yet.

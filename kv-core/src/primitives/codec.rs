@@ -136,8 +136,8 @@ fn after_version(frame: &[u8]) -> Result<&[u8], DecodeError> {
 
 /// The first byte of each frame.
 ///
-/// Releases before 0.2.0 had lower numbers. The number no longer changes. Instead, all members agree on a *cluster
-/// version*, which says which messages a node may send.
+/// The number does not change. Instead, all members agree on a *cluster version*, which says which messages a node may
+/// send.
 pub const WIRE_VERSION: u8 = 10;
 
 /// Why bytes could not be decoded. The sender is at fault.
@@ -161,8 +161,7 @@ impl fmt::Display for DecodeError {
             Self::Malformed => f.write_str("the data is malformed"),
             Self::Version(version) => write!(
                 f,
-                "protocol version {version} is not supported, only version {WIRE_VERSION}; releases \
-                 before 0.2.0 cannot share a cluster with later ones"
+                "protocol version {version} is not supported, only version {WIRE_VERSION}"
             ),
         }
     }

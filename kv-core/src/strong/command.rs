@@ -16,7 +16,7 @@
 //! | current rules | `SessionCommand` | `SessionStepwise` |
 //!
 //! A command that may put a *large* value has a fifth encoding, `LargeValueCommand`. It says from which size on the
-//! replicas store a value apart from its key. Until the cluster version allows it, every value stays with its key.
+//! replicas store a value apart from its key. In the entries of version 4, every value stays with its key.
 //! The changes that cluster version 6 has added have a sixth, `Version6Command`.
 
 use alloc::vec::Vec;
@@ -214,12 +214,10 @@ impl Change {
 }
 
 impl Command {
-    /// Encodes a client's command with its limits, as far as this cluster version allows, and with that version's rules
-    /// for sessions.
-    pub(super) fn encode_for(self, version: ClusterVersion, limits: CommandLimits) -> Bytes {
+    /// Encodes a client's command with its limits, and with the current rules for sessions.
+    pub(super) fn encode_for_client(self, limits: CommandLimits) -> Bytes {
         let CommandLimits { portion, work_limit, small_bytes_max } = limits;
-        if version >= ClusterVersion::LARGE_VALUES && self.change.may_put_more_than(small_bytes_max)
-        {
+        if self.change.may_put_more_than(small_bytes_max) {
             return format::encode_exactly(&LargeValueCommand {
                 small_bytes_max,
                 portion: self.needs_limits(work_limit).then_some(portion),
@@ -228,9 +226,7 @@ impl Command {
             });
         }
 
-        let follows_current_rules =
-            version >= ClusterVersion::CHECKED_SESSIONS && self.change.needs_session();
-        if !follows_current_rules {
+        if !self.change.needs_session() {
             return self.encode_with(Some(portion), work_limit);
         }
         if !self.needs_limits(work_limit) {

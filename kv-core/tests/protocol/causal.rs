@@ -1,5 +1,6 @@
 //! The replicas of `causal`: when a write has a second disk, and how fast a replica gets a write that it lacks.
 
+use kv_core::ClusterVersion;
 use kv_core::model::causality::{CausalContext, partition_of};
 use kv_core::model::message::causal::CausalMessage;
 use kv_core::model::message::{Envelope, Message};
@@ -134,7 +135,7 @@ fn the_setting_ends_the_wait_but_needs_its_cluster_version() {
     let switch_off = || set(&[(Setting::CausalSecondDisk, 0)]);
     let mut net = in_use(Net::cluster(3));
     net.change(0, switch_off());
-    let mut old = in_use(Net::cluster_before_upgrade(3));
+    let mut old = in_use(Net::cluster_with_version(3, ClusterVersion::BASELINE));
     let refusal = old.ask(0, switch_off()).unwrap_err().to_string();
     assert!(refusal.contains("needs cluster version 6"), "{refusal}");
 

@@ -2,12 +2,13 @@
 //!
 //! The cursor is the real one. The feeds are a model, which the tests in `feeds.rs` hold nodes to.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kv_core::model::id::{Epoch, PartitionId};
 use kv_core::model::request::eventual::watch::{ChangedKeys, Cursor, FeedPosition};
+use kv_core::model::ring::StraySenders;
 use kv_core::model::ring::layout::Layout;
-use kv_core::model::ring::moves::{Move, Stage};
+use kv_core::model::ring::moves::{FormerOwners, Move, MovePhase, PartitionMove, Stage};
 
 use super::net::{Net, id};
 
@@ -23,13 +24,18 @@ fn no_order_of_restarts_and_repairs_hides_a_write() {
 #[ignore = "slow"]
 fn no_move_hides_a_write() {
     for replicas in [2, 3] {
-        explore(&with_move(Layout { replicas, ..layout(3) }));
+        let before = Layout { replicas, ..layout(3) };
+        let phases = [MovePhase::Learning, MovePhase::Joint].map(|phase| in_phase(&before, phase));
+        for stages in [phases, [Stage::Copy, Stage::Switch]] {
+            explore(&with_move(before.clone(), stages));
+        }
     }
 }
 
 #[test]
 fn a_watch_survives_rolling_restarts_before_and_after_a_move() {
-    let [before, _, after] = with_move(layout(4));
+    let before = layout(4);
+    let after = after_move(&before);
     let mut cursor = begun(&before);
     for layout in [&before, &before, &after, &after] {
         for restarted in 0..4 {
@@ -171,12 +177,32 @@ fn layout(members: usize) -> Layout {
     Net::cluster(members).layout(0).expect("the node is a member")
 }
 
-/// The layouts before, during and after a move to three replicas.
-fn with_move(before: Layout) -> [Layout; 3] {
-    let since = Epoch(before.epoch.0 + 1);
-    let after = Layout { replicas: 3, ring_epoch: since, ..before.clone() };
-    let Layout { ring, replicas, ring_epoch, .. } = before.clone();
-    let moving =
-        Move { ring, replicas, ring_epoch, stage: Stage::Copy, since, done: BTreeSet::new() };
-    [before, Layout { moving: Some(moving), ..after.clone() }, after]
+/// The layout after a move to three replicas.
+fn after_move(before: &Layout) -> Layout {
+    Layout { replicas: 3, ring_epoch: Epoch(before.epoch.0 + 1), ..before.clone() }
+}
+
+/// The layouts before that move, in each of two stages, and after it.
+fn with_move(before: Layout, stages: [Stage; 2]) -> [Layout; 4] {
+    let after = after_move(&before);
+    let [first, second] = stages.map(|stage| {
+        let Layout { ring, replicas, ring_epoch, .. } = before.clone();
+        let since = after.ring_epoch;
+        let moving = Move { ring, replicas, ring_epoch, stage, since, done: BTreeSet::new() };
+        Layout { moving: Some(moving), ..after.clone() }
+    });
+    [before, first, second, after]
+}
+
+/// The stage of that move in which all partitions are in this phase.
+fn in_phase(before: &Layout, phase: MovePhase) -> Stage {
+    let since = after_move(before).ring_epoch;
+    let mut partitions = BTreeMap::new();
+    for partition in (0..before.ring.partitions()).map(PartitionId) {
+        let nodes = before.owners(partition);
+        let owner_senders = nodes.clone();
+        let from = FormerOwners { nodes, replicas: before.replicas, epoch: before.ring_epoch };
+        partitions.insert(partition, PartitionMove { from, phase, since, owner_senders });
+    }
+    Stage::ByPartition { partitions, strays: StraySenders::default() }
 }

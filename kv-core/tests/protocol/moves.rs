@@ -1,5 +1,6 @@
 //! What a move of partitions costs, and what the cluster tolerates meanwhile.
 
+use kv_core::ClusterVersion;
 use kv_core::cluster::health::{Topology, diagnose};
 use kv_core::model::causality::{self, CausalContext};
 use kv_core::model::id::{NodeId, PartitionId};
@@ -276,8 +277,8 @@ fn a_move_revives_no_key_that_an_owner_has_not_seen_deleted() {
 }
 
 #[test]
-fn a_cluster_that_is_not_finalized_moves_all_keys_and_deletes() {
-    let mut net = Net::cluster_before_upgrade(3);
+fn a_move_in_stages_moves_all_keys_and_deletes() {
+    let mut net = Net::cluster_with_version(3, ClusterVersion::OLDEST);
     let keys = write_keys(&mut net, 0, 100, "v");
     net.write(0, delete(&keys[0]));
     let newcomer = net.join(1_000);

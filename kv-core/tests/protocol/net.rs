@@ -9,6 +9,7 @@ use kv_core::io::{Boot, Founding, Input, Output};
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{Index, LogPosition, MessageId, NodeId, PrefetchId, RequestId, ShardId};
 use kv_core::model::limit::Scale;
+use kv_core::model::message::folder::FolderCheck;
 use kv_core::model::message::{Envelope, Hello, Lane, Message};
 use kv_core::model::release::{ClusterVersion, Release};
 use kv_core::model::request::ReplyLimit;
@@ -102,9 +103,9 @@ impl Net {
         Self::new().with_members(nodes)
     }
 
-    /// Like [`Self::cluster`], for a cluster whose nodes support no later version than the oldest.
-    pub(crate) fn cluster_before_upgrade(nodes: usize) -> Self {
-        let release = Release { newest: ClusterVersion::OLDEST, ..Release::default() };
+    /// Like [`Self::cluster`], for a cluster whose nodes support no later version than this one.
+    pub(crate) fn cluster_with_version(nodes: usize, newest: ClusterVersion) -> Self {
+        let release = Release { newest, ..Release::default() };
         Self { release, ..Self::new() }.with_members(nodes)
     }
 
@@ -257,17 +258,13 @@ impl Net {
         self.hosts.iter().map(|host| host.reads_of_jobs).sum()
     }
 
-    /// Chooses whether new links find outdated folders. If not, each end takes the other for too old to be checked.
+    /// Chooses whether new links find outdated folders. If not, each check hides what would prove that.
     pub(crate) fn check_folders(&mut self, checks_folders: bool) {
         self.checks_folders = checks_folders;
     }
 
     pub(crate) fn link(&mut self, a: usize, b: usize) {
-        let [mut left, mut right] = [a, b].map(|index| self.node(index).hello());
-        if !self.checks_folders {
-            left.release.newest = ClusterVersion::default();
-            right.release.newest = ClusterVersion::default();
-        }
+        let [left, right] = [a, b].map(|index| self.node(index).hello());
         if self.links.insert((a.min(b), a.max(b))) {
             self.handle(a, Input::Link { peer: right, up: true });
             self.handle(b, Input::Link { peer: left, up: true });
@@ -534,7 +531,12 @@ impl Net {
     }
 
     fn deliver(&mut self) {
-        while let Some(envelope) = self.queue.pop_front() {
+        while let Some(mut envelope) = self.queue.pop_front() {
+            if !self.checks_folders
+                && let Message::Folder(check) = &mut envelope.message
+            {
+                hide_losses(check);
+            }
             if (self.hold)(&envelope) {
                 self.held.push(envelope);
                 continue;
@@ -547,5 +549,14 @@ impl Net {
                 self.handle(to, Input::Message(Box::new(envelope)));
             }
         }
+    }
+}
+
+/// Makes a check accuse nobody, and claim that its sender has lost nothing.
+fn hide_losses(check: &mut FolderCheck) {
+    check.mark = None;
+    check.past.seq = u64::MAX;
+    for start in &mut check.past.starts {
+        start.found = u64::MAX;
     }
 }

@@ -1,5 +1,6 @@
 //! Quorums must overlap, even while layouts change and replicas fail.
 
+use kv_core::ClusterVersion;
 use kv_core::io::Founding;
 use kv_core::model::id::RequestId;
 use kv_core::model::message::Message;
@@ -66,7 +67,7 @@ fn requests_are_repeated_when_a_lost_link_returns() {
 
 #[test]
 fn a_read_during_a_move_stores_its_value_on_a_quorum_of_new_owners() {
-    let mut net = Net::cluster_before_upgrade(3);
+    let mut net = Net::cluster_with_version(3, ClusterVersion::OLDEST);
     for number in 0..50 {
         net.write(0, put(&format!("moved {number}"), "v"));
     }

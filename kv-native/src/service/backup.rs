@@ -76,7 +76,7 @@ impl Service {
     /// A position as text for clients. The text ends with a mark of this cluster, so that other clusters refuse it. The
     /// mark is left out while the cluster may have members of a release that cannot read it.
     pub(crate) fn backup_cursor(&self, position: &Position) -> String {
-        URL_SAFE_NO_PAD.encode(codec::encode(position)) + &self.position_mark()
+        URL_SAFE_NO_PAD.encode(codec::encode(position)) + &self.cluster_mark()
     }
 
     /// Parses a text that [`Self::backup_cursor`] has made in this cluster.

@@ -1,9 +1,7 @@
 //! The mark that ties a session token, an event id or a cursor to its cluster.
 //!
 //! All clusters count revisions and sessions from the same numbers. Without the mark, one cluster would take the ids of
-//! another for its own. A text without a mark is accepted everywhere, because release 0.4.0 adds none.
-
-use kv_core::model::release::ClusterVersion;
+//! another for its own. A text without a mark is accepted everywhere, because clients may have stored one.
 
 use super::Service;
 
@@ -11,18 +9,9 @@ use super::Service;
 const SEPARATOR: &str = "-in.";
 
 impl Service {
-    /// What to append to a session token. Release 0.4.0 ignores what follows a dash in one.
+    /// What to append to a session token, an event id or a cursor.
     pub(super) fn cluster_mark(&self) -> String {
         format!("{SEPARATOR}{}", self.status().hello.cluster.unwrap_or_default())
-    }
-
-    /// What to append to an event id or a cursor. Empty while the client may continue at a member with release 0.4.0.
-    pub(super) fn position_mark(&self) -> String {
-        let version = self.status().layout.as_ref().map(|layout| layout.version);
-        if version < Some(ClusterVersion::MARKED_POSITIONS) {
-            return String::new();
-        }
-        self.cluster_mark()
     }
 
     /// The text before the mark; `None` if the mark is that of another cluster.

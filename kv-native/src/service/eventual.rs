@@ -7,7 +7,6 @@ mod bulk;
 mod watch;
 
 use bytes::Bytes;
-use kv_core::model::release::ClusterVersion;
 use kv_core::model::request::eventual::{
     Basis, EventualReply, EventualRequest, KeyWrite, QuorumOptions, ReadValue, Receipt, Record,
     ScanRequest,
@@ -57,12 +56,6 @@ pub(crate) struct Page {
 }
 
 impl Eventual<'_> {
-    /// Whether the records of scans and watches may leave out the second copy of their values.
-    pub(crate) fn sends_values_once(self) -> bool {
-        let version = self.service.status().layout.as_ref().map(|layout| layout.version);
-        version >= Some(ClusterVersion::VALUES_ONCE)
-    }
-
     /// Reads all values of a key.
     pub(crate) async fn get(self, key: Bytes, options: QuorumOptions) -> Result<Read, Error> {
         Read::of(self.request(EventualRequest::Get { key, options }).await?)

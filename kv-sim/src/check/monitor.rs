@@ -96,7 +96,9 @@ impl Monitor {
     fn check_understood(&mut self, testbed: &Testbed, to: u16, envelope: &Envelope) {
         // A release understands the messages of all cluster versions up to its `newest`. The current release
         // understands all, so the lookup is needed only for older ones.
-        let newest = testbed.machines()[usize::from(to)].release.newest;
+        // A simulated release below the baseline stands for 0.5.0 in a cluster that was never finalized.
+        let release = &testbed.machines()[usize::from(to)].release;
+        let newest = release.newest.max(ClusterVersion::BASELINE);
         let runs_older_release = newest < ClusterVersion::NEWEST;
         if runs_older_release && newest < kv_core::format::version_of(&envelope.message) {
             self.misunderstood.get_or_insert_with(|| (to, envelope.message.name()));

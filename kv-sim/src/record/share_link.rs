@@ -102,9 +102,7 @@ fn checked_contents(bytes: &[u8]) -> Result<&[u8], LinkError> {
     let (checked, sum) = bytes.split_last_chunk().ok_or(LinkError::Damaged)?;
     let (&format, contents) = checked.split_first().ok_or(LinkError::Damaged)?;
 
-    // A link of an old format has no checksum. It must be reported as old, and not as damaged.
-    let is_intact = u32::from_le_bytes(*sum) == crc32fast::hash(checked);
-    if !is_intact && !FORMATS_WITHOUT_CHECKSUM.contains(&format) {
+    if u32::from_le_bytes(*sum) != crc32fast::hash(checked) {
         return Err(LinkError::Damaged);
     }
     if format != FORMAT {
@@ -115,9 +113,6 @@ fn checked_contents(bytes: &[u8]) -> Result<&[u8], LinkError> {
 
 /// The current version of the format.
 pub const FORMAT: u8 = 3;
-
-/// Earlier versions of the format, which had no checksum.
-const FORMATS_WITHOUT_CHECKSUM: [u8; 2] = [1, 2];
 
 /// The longest text that is decoded, in bytes.
 const TEXT_MAX: usize = 256 * 1_024;
@@ -343,11 +338,8 @@ mod tests {
         for bit in 0..bytes.len() * 8 {
             let mut changed = bytes.clone();
             changed[bit / 8] ^= 1 << (bit % 8);
-            let expected = match changed[0] {
-                format @ (1 | 2) => LinkError::Format(format),
-                _ => LinkError::Damaged,
-            };
-            assert_eq!(decode(&URL_SAFE_NO_PAD.encode(changed)), Err(expected), "bit {bit}");
+            let decoded = decode(&URL_SAFE_NO_PAD.encode(changed));
+            assert_eq!(decoded, Err(LinkError::Damaged), "bit {bit}");
         }
     }
 
@@ -358,11 +350,10 @@ mod tests {
         assert_eq!(decode("not a link"), Err(LinkError::Damaged));
         assert_eq!(decode(&text(&[9, 1, 2, 3, 4, 5])), Err(LinkError::Damaged));
         assert_eq!(decode("abc"), Err(LinkError::Damaged), "this may be the name of a file");
-        assert_eq!(decode(&with_checksum(alloc::vec![9, 1, 2])), Err(LinkError::Format(9)));
-        let old = decode(&text(&[1, 1, 2, 3, 4, 5])).unwrap_err();
+        let later = decode(&with_checksum(alloc::vec![9, 1, 2])).unwrap_err();
         assert_eq!(
-            format!("{old}"),
-            "the link has format 1, but this release reads format 3; open it with the release that made it"
+            format!("{later}"),
+            "the link has format 9, but this release reads format 3; open it with the release that made it"
         );
         assert_eq!(decode(&"A".repeat(TEXT_MAX + 1)), Err(LinkError::TooLong));
         let mut other = alloc::vec![FORMAT];

@@ -139,7 +139,7 @@ pub(crate) static RULES: [Rule; 16] = [
 
 impl Rule {
     pub(crate) fn named(name: &str) -> Result<&'static Self, ActionRefused> {
-        // Scripts of release 0.3 call this rule `write_quorum`, which is also the name of a setting.
+        // Stored lessons and links may call this rule `write_quorum`, which is also the name of a setting.
         let name = if name == "write_quorum" { "whole_quorum" } else { name };
         RULES.iter().find(|rule| rule.name == name).ok_or_else(|| {
             let all = listed(&RULES.each_ref().map(|rule| rule.name.into()));

@@ -11,8 +11,6 @@
 //!
 //! The clock must come second, or the receiver would take all that it still lacks for deleted. It is the clock from
 //! before the first pass, because that pass may have missed later writes.
-//!
-//! Before cluster version 5, a receiver cannot compare trees for a transfer, so both passes list all keys.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -28,7 +26,6 @@ use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::eventual::anti_entropy::{AntiEntropy, Covered, Versions};
-use crate::model::release::ClusterVersion;
 use crate::model::ring::moves::PhaseId;
 use crate::model::time::{Micros, Mono};
 use crate::model::version::{Clock, Object};
@@ -128,8 +125,7 @@ impl Transfer {
             phase,
             receiver,
             clock: replica.full_clock(phase.partition),
-            // Release 0.4.0 takes a list with a clock to cover all buckets.
-            buckets: if can_compare(env) { wanted_buckets.next_power_of_two() } else { 1 },
+            buckets: wanted_buckets.next_power_of_two(),
             pass: Pass::Objects,
             step: Step::Compare,
             differing: Vec::new(),
@@ -257,13 +253,6 @@ impl Transfer {
         replica: &Replica,
         correlation: CorrelationId,
     ) -> Option<EventualMessage> {
-        if !can_compare(env) {
-            // A message without objects still shows that the receiver knows of the move.
-            self.step = Step::List(Bytes::new());
-            let epoch = self.phase.since;
-            return Some(EventualMessage::HandOff { correlation, epoch, objects: Vec::new() });
-        }
-
         let Some(tree) = replica.trees().get(self.phase.partition) else {
             self.continue_at = env.now.mono + RETRY_INTERVAL;
             return None;
@@ -429,8 +418,4 @@ fn list_from(next: Option<Bytes>) -> Step {
 /// About the size of a key and its object in a message.
 fn bytes_of((key, object): &(Bytes, Object)) -> usize {
     key.len() + object.value_bytes()
-}
-
-fn can_compare(env: &Env<'_>) -> bool {
-    ClusterVersion::PARTITION_MOVES <= env.layout.version
 }

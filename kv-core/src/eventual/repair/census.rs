@@ -21,7 +21,6 @@ use crate::eventual::replica::Replica;
 use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::anti_entropy::{AntiEntropy, Root, Uncovered};
-use crate::model::release::ClusterVersion;
 use crate::model::version::Clock;
 
 /// The schedule of the censuses of one node, and the one in progress.
@@ -185,10 +184,8 @@ pub(super) fn answer(
     replica.traffic.send(env, from, None, after, AntiEntropy::Holdings { correlation, roots });
 }
 
-/// Whether a census can succeed: all members understand it and can be reached, and no partition is moving.
+/// Whether a census can succeed: all members can be reached, and no partition is moving.
 fn is_possible(env: &Env<'_>, me: NodeId) -> bool {
     let is_reachable = |member: &NodeId| *member == me || env.peers.reachable().contains(member);
-    ClusterVersion::CENSUS <= env.layout.version
-        && env.layout.moving.is_none()
-        && env.layout.members.keys().all(is_reachable)
+    env.layout.moving.is_none() && env.layout.members.keys().all(is_reachable)
 }

@@ -78,8 +78,7 @@ impl Reservation {
     /// The next value of `actor_number`. It depends on the time, so that no client's context can name the new actor
     /// before that exists.
     fn next_actor_number(self, now: Wall) -> u64 {
-        // Never zero, which stands for the first actor. Release 0.4.0 counts upwards from this number, so the
-        // hash is halved to leave room for that.
+        // Never zero, which stands for the first actor. The hash is halved, so that the sum cannot overflow.
         1 + hash::of_value(&(self.actor_number, now.0)) / 2
     }
 }

@@ -40,8 +40,7 @@ pub enum Conflict {
     #[error("the lease {} exists already; nothing was changed. Choose another id", lease.0)]
     LeaseExists { lease: LeaseId },
     #[error(
-        "before cluster version 3, a lease can have at most 20,000 keys and 16 MiB; nothing was \
-         changed. Spread the keys over more leases, or finish the upgrade"
+        "the lease has too many keys or bytes; nothing was changed. Spread the keys over more leases"
     )]
     LeaseFull,
     #[error(
@@ -50,9 +49,8 @@ pub enum Conflict {
     NothingToKeep,
     #[error(
         "the request would examine more keys than transaction_keys_max allows, or replace or return \
-         too many bytes (16 MiB by default; in a session, 8 KiB until the upgrade from 0.4.0 is \
-         finalized); nothing was changed. Raise that setting, use smaller ranges, or delete without \
-         asking for the deleted records. Such a delete may have any size"
+         too many bytes (16 MiB by default); nothing was changed. Raise that setting, use smaller \
+         ranges, or delete without asking for the deleted records. Such a delete may have any size"
     )]
     TooMuchData,
     #[error("that node has no vote in the shard; nothing was changed. Choose one of its replicas")]

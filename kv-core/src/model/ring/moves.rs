@@ -31,7 +31,8 @@
 //! # Before cluster version 5
 //!
 //! Release 0.4.0 moves all partitions together, in the stages [`Stage::Copy`] and [`Stage::Switch`]. Both are like
-//! `Joint`, and each ends when all members have reported. A cluster moves like that until its upgrade is finalized.
+//! `Joint`, and each ends when all members have reported. A folder of that time can hold such a move, which
+//! then ends by the same rules.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;

@@ -120,10 +120,12 @@ impl Detours {
         }
 
         let detour = Detour::along(&search.path, env.me.node);
-        // The seeker and the target each accept the detour only if the other one, `peer`, is a member, has no link to
-        // this node, and is the far end of the path. An earlier detour to that member must lead to the same process.
+        // The seeker and the target each accept the detour only if the other one, `peer`, is a member, may have a link
+        // to this node but has none, and is the far end of the path. An earlier detour to that member must lead to the
+        // same process.
         let accepts_peer = |peer: &Hello| {
             env.layout.is_some_and(|layout| layout.is_member(peer.node, peer.incarnation))
+                && peer.release.may_link()
                 && !self.links.contains_key(&peer.node)
                 && self.far_ends.get(&peer.node).is_none_or(|end| is_same_process(&end.peer, peer))
                 && detour.far_end() == Some(peer.node)

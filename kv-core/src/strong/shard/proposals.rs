@@ -96,8 +96,7 @@ impl Shards {
                     work_limit: work_limit_for(&change, env.settings),
                     small_bytes_max: env.settings.limit(SMALL_VALUE_BYTES_MAX) as u32,
                 };
-                let command =
-                    Command { stamp, keeps_history, change }.encode_for(env.layout.version, limits);
+                let command = Command { stamp, keeps_history, change }.encode_for_client(limits);
                 proposals.push(Proposal { shard: *shard, correlation, command });
             }
         }

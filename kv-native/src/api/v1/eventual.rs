@@ -28,7 +28,7 @@ use crate::api::http::names::{CONCURRENT_DELETE, CONTEXT, SIBLINGS, TTL};
 use crate::api::http::openapi::{Binary, Endpoint, ReadErrors, WriteErrors, endpoints};
 use crate::api::http::{Failure, HttpCall, body, query};
 use crate::server::driver::PublishedState;
-use crate::service::eventual::{Eventual, Read, Written};
+use crate::service::eventual::{Read, Written};
 
 /// The operations of this keyspace.
 pub(super) fn operations() -> Vec<Endpoint<HandlerState>> {
@@ -207,13 +207,4 @@ fn what_to_replace(headers: &HeaderMap) -> Result<Basis, Failure> {
         let message = "the KV-Context is invalid; nothing was changed. Send it exactly as a read or write of this key returned it";
         Failure::new(Code::InvalidContext, message)
     })
-}
-
-/// How scans and watches convert a record with its values.
-fn record_format(eventual: Eventual<'_>) -> fn(Record) -> EventualRecord {
-    if eventual.sends_values_once() {
-        EventualRecord::new
-    } else {
-        EventualRecord::with_values_twice
-    }
 }

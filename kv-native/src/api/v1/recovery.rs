@@ -19,7 +19,6 @@ use crate::api::http::{Answer, Failure, HttpCall, ReadErrors, WriteErrors, body,
     responses(
         ReadErrors,
         (status = 200, body = LostShards, description = "Empty if every shard can elect a leader"),
-        (status = 409, description = "The last upgrade is not finalized"),
     ),
 )]
 pub(super) async fn find(call: HttpCall) -> Answer<LostShards> {
@@ -36,7 +35,7 @@ pub(super) async fn find(call: HttpCall) -> Answer<LostShards> {
     responses(
         WriteErrors,
         (status = 200, body = LostShards, description = "The recovered shards; those that have a majority are left alone"),
-        (status = 409, description = "A shard now has another survivor, or the last upgrade is not finalized; nothing was changed"),
+        (status = 409, description = "A shard now has another survivor; nothing was changed"),
     ),
 )]
 pub(super) async fn recover(call: HttpCall, body: Body) -> Answer<LostShards> {

@@ -188,12 +188,11 @@ pub(super) fn advice_for_other_release(json: &Value) -> Option<&'static str> {
     let release = json["release"].as_str().unwrap_or_default();
 
     // The format alone does not decide: backups of 0.2 and 0.3 are refused even if they have the current one.
+    let is_too_old = format < FORMAT || release.starts_with("0.2.") || release.starts_with("0.3.");
     if FORMAT < format {
         Some("Use the release that made it, or a later one")
-    } else if format < FORMAT || release.starts_with("0.2.") {
-        Some("Bring it to release 0.4.0 with the steps in docs/upgrades.md, and make a new backup")
-    } else if release.starts_with("0.3.") {
-        Some("Restore it with release 0.4.0, and make a new backup")
+    } else if is_too_old {
+        Some("docs/upgrades.md lists the releases to go through")
     } else {
         None
     }

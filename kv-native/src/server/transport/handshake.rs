@@ -1,16 +1,14 @@
 //! The first frames on a connection between two nodes, in which they introduce themselves.
 //!
 //! Each sends a *greeting*: its [`Hello`], with its name, address and cluster, and the identity of its process. The
-//! node that has dialled goes first. This file refuses a peer whose hello is invalid, or which has this node's own
-//! name. All other decisions are left to the core.
-//!
-//! All releases since 0.2.0 understand each other's hello. The hello of an earlier one does not decode, so that release
-//! never gets a link, and the log says why.
+//! node that has dialled goes first. This file refuses a peer whose hello is invalid, whose release is too old, or
+//! which has this node's own name. All other decisions are left to the core.
 
 use bytes::Bytes;
 use futures_util::{Sink, SinkExt, Stream};
 use kv_core::model::id::NodeId;
 use kv_core::model::message::Hello;
+use kv_core::model::release::ClusterVersion;
 use kv_core::peers::links::{CloseReason, HELLO_WAIT, NameClash, Process};
 use kv_core::primitives::codec;
 use tokio::time::timeout;
@@ -90,7 +88,7 @@ impl Greeter {
         SentFrame::Binary(Bytes::from(frame))
     }
 
-    /// Refuses a peer whose hello is invalid, or claims this node's name.
+    /// Refuses a peer whose hello is invalid, whose release is too old, or which claims this node's name.
     async fn check_greeting(
         &self,
         who: &str,
@@ -101,6 +99,13 @@ impl Greeter {
         let own = self.handle.status().hello.clone();
         check_name(&peer.name).map_err(|misuse| ConnectionError::Protocol(misuse.0))?;
         Address::parse(&peer.address).map_err(ConnectionError::Protocol)?;
+        if !peer.release.may_link() {
+            return Err(ConnectionError::Protocol(format!(
+                "the release of {} is too old to share a cluster with this one; start that node with a release that supports cluster version {}",
+                peer.name,
+                ClusterVersion::BASELINE
+            )));
+        }
 
         let Some(clash) = NameClash::between(&own, self.process, &peer, process) else {
             debug!(who, peer = peer.name, "received a hello");

@@ -39,7 +39,7 @@ impl Strong<'_> {
         let memory = reserve(self.service, shards, NO_EXTRA_BYTES).await?;
         let runner = Runner::new(self.service, watcher);
 
-        let mark = self.service.position_mark();
+        let mark = self.service.cluster_mark();
         let format_position = move |watch: &StrongWatch| {
             revisions::text(watch.position().map(|revision| revision.0)) + &mark
         };

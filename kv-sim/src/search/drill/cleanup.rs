@@ -9,7 +9,6 @@ use alloc::vec::Vec;
 
 use kv_core::model::Keyspace;
 use kv_core::model::id::{Revision, ShardId};
-use kv_core::model::release::ClusterVersion;
 use kv_core::model::request::Request;
 use kv_core::model::request::strong::StrongRequest;
 use kv_core::model::settings::Setting;
@@ -160,12 +159,6 @@ pub(super) fn one_full_replica(cluster: &mut Cluster) -> Verdict {
 
 /// Keys are deleted after the member that wrote some of them has been replaced.
 pub(super) fn after_replacement(cluster: &mut Cluster) -> Verdict {
-    // The tombstone of a former member's write can go only when it is known which writes that member has made. In the
-    // newest cluster version, all members are asked. In the oldest, the leaving member must hand its writes over
-    // instead. Half of the runs test each way.
-    if cluster.rng.below(2) == 0 {
-        cluster.start_over_with_release(cluster.setup.clone(), ClusterVersion::OLDEST)?;
-    }
     cluster.change_setting(Setting::AntiEntropyIntervalMs, 2_000)?;
     cluster.put_keys(Keyspace::Eventual, 0..100, ValueBytes(20))?;
 

@@ -31,13 +31,12 @@ enum Load {
     Idle,
 }
 
-/// All members get new zones, one gets another weight, one joins, and one is lost. A third of the clusters were
-/// founded by the previous release. After each change, the cluster must become healthy again.
+/// All members get new zones, one gets another weight, one joins, and one is lost. A third of the clusters begin
+/// with the oldest version, and leave it during a move. After each change, the cluster must become healthy again.
 pub(super) fn after_changes(cluster: &mut Cluster) -> Verdict {
-    let has_previous_release = cluster.rng.below(3) == 0;
+    let has_oldest_version = cluster.rng.below(3) == 0;
     let load = one_of(&[Load::Writes, Load::Idle], &mut cluster.rng);
-    let version =
-        if has_previous_release { ClusterVersion::OLDEST } else { ClusterVersion::NEWEST };
+    let version = if has_oldest_version { ClusterVersion::OLDEST } else { ClusterVersion::NEWEST };
     let mut setup = cluster.setup.clone();
     setup.partitions = PARTITIONS as u16;
     cluster.start_over_with_release(setup, version)?;

@@ -53,7 +53,7 @@ pub(super) fn among_witnesses(cluster: &mut Cluster) -> Verdict {
 
 /// Founds a cluster with the previous release, and restarts each node with the newest one.
 fn start_over_with_unfinalized_upgrade(cluster: &mut Cluster) -> Verdict {
-    cluster.start_over_with_release(cluster.setup.clone(), ClusterVersion::OLDEST)?;
+    cluster.start_over_with_release(cluster.setup.clone(), ClusterVersion::BASELINE)?;
     for node in cluster.running() {
         cluster.machine(node).release = machine::release(ClusterVersion::NEWEST);
         cluster.crash_and_restart(node)?;

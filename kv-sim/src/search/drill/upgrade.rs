@@ -37,7 +37,7 @@ const SESSION_KEY: &str = "in a session";
 
 /// Nodes crash, and return with either release, while links are cut. Then all are upgraded, and that is finalized.
 pub(super) fn rolling(cluster: &mut Cluster) -> Verdict {
-    let earlier_versions = Vec::from_iter((ClusterVersion::OLDEST.0..NEW.0).map(ClusterVersion));
+    let earlier_versions = Vec::from_iter((ClusterVersion::BASELINE.0..NEW.0).map(ClusterVersion));
     let old = one_of(&earlier_versions, &mut cluster.rng);
     cluster.start_over_with_release(cluster.setup.clone(), old)?;
     let nodes = cluster.setup.nodes;

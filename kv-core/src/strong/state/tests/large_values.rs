@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::format::strong::EventPlace;
-use crate::model::release::ClusterVersion;
 use crate::model::request::strong::{Compare, Operand, Order, Relation};
 use crate::storage::disk::Disk;
 use crate::strong::{ValueMismatch, check_large_values};
@@ -30,7 +29,7 @@ impl Machine {
     /// Applies a change as the leader of an upgraded cluster encodes it.
     fn apply_as_upgraded(&mut self, change: Change) -> Applied {
         let command = Command { stamp: self.now, keeps_history: self.keeps_history, change };
-        self.apply_encoded(command.encode_for(ClusterVersion::LARGE_VALUES, self.limits()))
+        self.apply_encoded(command.encode_for_client(self.limits()))
     }
 
     fn put_value(&mut self, key: u64, value: Bytes) {
@@ -226,11 +225,11 @@ fn clients_cannot_tell_where_values_are_stored() {
 }
 
 #[test]
-fn values_stay_with_their_keys_until_the_upgrade_is_final() {
+fn the_entries_of_version_4_keep_values_with_their_keys() {
     let mut machine = Machine::new();
     let change = transaction_of([put_step(key_of(1), [7; 300][..].into())]);
     let command = Command { stamp: machine.now, keeps_history: true, change };
-    machine.apply_encoded(command.encode_for(ClusterVersion::OLDEST, machine.limits()));
+    machine.apply_encoded(command.encode());
     assert_eq!(machine.kinds(), *b"dhi");
 
     // The old record goes into the history as it is.

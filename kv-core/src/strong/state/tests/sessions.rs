@@ -6,31 +6,35 @@ use super::*;
 use crate::format::Record;
 use crate::format::strong::{Session, SessionWithOwner, WriteId};
 use crate::model::error::Invalid;
-use crate::model::release::ClusterVersion;
 use crate::model::request::strong::{SESSION_TTL, SessionOwner};
 use crate::model::time::Wall;
+use crate::strong::sessions::SessionRules;
 
-const OLD: ClusterVersion = ClusterVersion(4);
-const NEW: ClusterVersion = ClusterVersion::CHECKED_SESSIONS;
+const OLD: SessionRules = SessionRules::Version4;
+const NEW: SessionRules = SessionRules::Current;
 
 /// The session that the first entry opens.
 const NAME: Index = Index(1);
 
 impl Machine {
-    fn with_session(version: ClusterVersion) -> Self {
+    fn with_session(rules: SessionRules) -> Self {
         let mut machine = Self::new();
-        assert_eq!(machine.propose(version, Change::OpenSession), Ok(StrongReply::Session(NAME)));
+        assert_eq!(machine.propose(rules, Change::OpenSession), Ok(StrongReply::Session(NAME)));
         machine
     }
 
-    /// Applies a change as a leader encodes it who knows of this cluster version.
+    /// Applies a change as a leader with these rules encodes it.
     fn propose(
         &mut self,
-        version: ClusterVersion,
+        rules: SessionRules,
         change: Change,
     ) -> Result<StrongReply, RequestError> {
         let command = Command { stamp: self.now, keeps_history: self.keeps_history, change };
-        let encoded = command.encode_for(version, self.limits());
+        let limits = self.limits();
+        let encoded = match rules {
+            SessionRules::Version4 => command.encode_with(Some(limits.portion), limits.work_limit),
+            SessionRules::Current => command.encode_for_client(limits),
+        };
         self.apply_encoded(encoded).answer.unwrap()
     }
 
@@ -77,11 +81,11 @@ fn a_write_can_be_repeated_at_a_leader_that_knows_of_another_version() {
     let mut machine = Machine::with_session(OLD);
     let before = machine.propose(OLD, put_and_read(1, 1)).unwrap();
     let after = machine.propose(NEW, put_and_read(2, 9_000)).unwrap();
-    for version in [NEW, OLD] {
+    for rules in [NEW, OLD] {
         machine.reopen();
-        assert_eq!(machine.propose(version, put_and_read(1, 1)).as_ref(), Ok(&before));
-        assert_eq!(machine.propose(version, put_and_read(2, 9_000)).as_ref(), Ok(&after));
-        let other = machine.propose(version, put_and_read(2, 1));
+        assert_eq!(machine.propose(rules, put_and_read(1, 1)).as_ref(), Ok(&before));
+        assert_eq!(machine.propose(rules, put_and_read(2, 9_000)).as_ref(), Ok(&after));
+        let other = machine.propose(rules, put_and_read(2, 1));
         assert_eq!(other, Err(Invalid::ReusedSeq { seq: 2 }.into()));
     }
 }
@@ -126,7 +130,7 @@ fn a_large_reply_leaves_the_store_when_it_is_acknowledged_or_its_session_ends() 
 #[test]
 fn a_full_disk_takes_a_new_session_but_no_large_reply() {
     let open = Command { stamp: LogTime(0), keeps_history: false, change: Change::OpenSession };
-    assert!(Command::only_deletes(&open.encode_for(NEW, Machine::new().limits())));
+    assert!(Command::only_deletes(&open.encode_for_client(Machine::new().limits())));
 
     let mut machine = Machine::with_session(NEW);
     machine.keeps_history = false;
@@ -136,21 +140,20 @@ fn a_full_disk_takes_a_new_session_but_no_large_reply() {
 
 #[test]
 fn a_session_keeps_its_owner_through_writes_and_restarts() {
-    let version = ClusterVersion::FAIR_SESSIONS;
     let open = |owner| Change::OpenSessionFor { owner: SessionOwner(owner), sessions_max: 32 };
     let mut machine = Machine::new();
-    assert_eq!(machine.propose(version, open(1)), Ok(StrongReply::Session(NAME)));
-    let first = machine.propose(version, put_and_read(1, 1)).unwrap();
+    assert_eq!(machine.propose(NEW, open(1)), Ok(StrongReply::Session(NAME)));
+    let first = machine.propose(NEW, put_and_read(1, 1)).unwrap();
     assert_eq!(machine.session_tag(), SessionWithOwner::TAG);
 
     for _ in 0..50 {
-        let Ok(StrongReply::Session(session)) = machine.propose(version, open(2)) else { panic!() };
+        let Ok(StrongReply::Session(session)) = machine.propose(NEW, open(2)) else { panic!() };
         let mut write = put_and_read(1, 1);
         let Change::Transact { id: Some(id), .. } = &mut write else { unreachable!() };
         id.session = session;
-        machine.propose(version, write).unwrap();
+        machine.propose(NEW, write).unwrap();
         machine.reopen();
     }
     assert_eq!(machine.state.sessions.ids().count(), 32);
-    assert_eq!(machine.propose(version, put_and_read(1, 1)), Ok(first));
+    assert_eq!(machine.propose(NEW, put_and_read(1, 1)), Ok(first));
 }

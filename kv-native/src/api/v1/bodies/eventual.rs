@@ -64,10 +64,6 @@ pub(crate) struct EventualRecord {
     /// Whether the owners still know that a client deleted the key without seeing these values.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) concurrent_delete: bool,
-    /// In scans and watches, until an upgrade from release 0.4.0 is finalized: the same values again, for its proxy.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false, deprecated)]
-    pub(crate) values_base64: Option<Vec<Base64>>,
 }
 
 /// Operations that take effect together or not at all.
@@ -143,12 +139,6 @@ impl EventualRecord {
         Self::new(record)
     }
 
-    /// A record of a scan or a watch, as release 0.4.0 expects it.
-    pub(crate) fn with_values_twice(record: Record) -> Self {
-        let values = record.values.iter().map(|read| Base64(read.value.clone())).collect();
-        Self { values_base64: Some(values), ..Self::new(record) }
-    }
-
     pub(crate) fn new(record: Record) -> Self {
         let Record { key, values, has_concurrent_delete } = record;
 
@@ -167,7 +157,6 @@ impl EventualRecord {
             value_base64: only_value,
             siblings: (values.len() > 1).then(|| values.iter().map(Into::into).collect()),
             concurrent_delete: has_concurrent_delete,
-            values_base64: None,
         }
     }
 }
@@ -181,12 +170,11 @@ pub(crate) enum EventualEvent {
 }
 
 impl EventualEvent {
-    /// `to_body` converts the record of a key that exists.
-    pub(crate) fn new(record: Record, to_body: fn(Record) -> EventualRecord) -> Self {
+    pub(crate) fn new(record: Record) -> Self {
         if record.values.is_empty() {
             Self::Deleted(DeletedKey::new(record.key))
         } else {
-            Self::Stored(to_body(record))
+            Self::Stored(EventualRecord::new(record))
         }
     }
 }

@@ -8,7 +8,6 @@ use kv_core::model::error::Code;
 use kv_core::model::request::Coverage;
 use kv_core::model::request::eventual::ScanRequest;
 
-use super::record_format;
 use crate::api::http::{Answer, Failure, HttpCall, ReadErrors, query};
 use crate::api::v1::bodies::eventual::{EventualPage, EventualRecord};
 use crate::api::v1::params;
@@ -42,11 +41,7 @@ pub(super) async fn scan(call: HttpCall) -> Answer<EventualPage> {
         return Err(Failure::new(Code::InvalidOption, message));
     }
 
-    let to_body = if request.values {
-        record_format(call.service.eventual())
-    } else {
-        EventualRecord::only_key
-    };
+    let to_body = if request.values { EventualRecord::new } else { EventualRecord::only_key };
     let Page { records, next } = call.service.eventual().scan(request).await?;
 
     let records = records.into_iter().map(to_body).collect();

@@ -2,7 +2,6 @@
 
 use axum::response::Response;
 
-use super::record_format;
 use crate::api::http::{Failure, HttpCall, ReadErrors, server_sent_events};
 use crate::api::v1::bodies::eventual::EventualEvent;
 use crate::api::v1::params;
@@ -26,7 +25,5 @@ pub(super) async fn watch(call: HttpCall) -> Result<Response, Failure> {
 
     let watch = call.service.eventual().watch(call.query.prefix(), after.as_deref()).await?;
     let current = wants_current.then(|| call.service.eventual().current(call.query.prefix()));
-    let to_body = record_format(call.service.eventual());
-    let to_event = move |record| EventualEvent::new(record, to_body);
-    Ok(server_sent_events::respond(watch, current, to_event))
+    Ok(server_sent_events::respond(watch, current, EventualEvent::new))
 }
