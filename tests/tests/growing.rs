@@ -2,9 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use kv_core::ClusterVersion;
 use kv_core::primitives::rng::Rng;
 use kv_tests::{Cluster, NodeProcess, kv_path, wait_for, wait_for_text};
 use serde_json::json;
+
+use crate::fixtures::earlier_cluster;
 
 const KEYS: usize = 40;
 const VALUE_BYTES: usize = 30_000;
@@ -31,13 +34,14 @@ fn all_requests_work_while_a_newcomer_and_a_member_are_down() {
     }
 }
 
-/// `cargo xtask soak upgrade` passes the earlier release as `KV_EARLIER_BIN`. Without it, all nodes have the same one.
+/// `cargo xtask soak upgrade` passes the earlier release as `KV_EARLIER_BIN`. Without it, all nodes have this
+/// one, but the cluster still begins with the earlier version.
 #[test]
 #[ignore = "slow"]
 fn moves_go_on_during_an_upgrade() {
     let earlier = std::env::var_os("KV_EARLIER_BIN").map(PathBuf::from);
     let old = earlier.as_deref().unwrap_or_else(|| kv_path());
-    let mut cluster = Cluster::start_each(3, |_, node| node.use_program(old));
+    let mut cluster = earlier_cluster(old);
     fill(&cluster);
 
     // Senders of both releases fill a newcomer with the earlier one.
@@ -49,6 +53,7 @@ fn moves_go_on_during_an_upgrade() {
     begin_slow_join(&mut cluster, kv_path());
     upgrade(&mut cluster.nodes[2..4]);
     let node = &cluster.nodes[0];
+    assert!(node.status().cluster.unwrap().version < ClusterVersion::NEWEST.0);
     wait_for("the upgrade is finalized", Some(0), || node.kv(&["upgrade", "finalize"]).code);
     finish_move(&mut cluster);
 }

@@ -11,7 +11,7 @@ use crate::{shell, workspace};
 /// The commit of the release before this one.
 const EARLIER: &str = "c37132311c0ec22121dd511a328d5a3f8741be52";
 
-/// Runs the test of a rolling upgrade with both releases.
+/// Runs the tests in which both releases share a cluster.
 pub(crate) fn run() -> Result<()> {
     let why = "from the history of the repository";
     let earlier = shell::step("build the earlier release", why, build_earlier)?;
@@ -22,7 +22,7 @@ pub(crate) fn run() -> Result<()> {
         let mut cargo = workspace::cargo();
         cargo.args(["test", "--workspace", "--test=nodes"]);
         cargo.args(["--", "--include-ignored", "--nocapture"]);
-        cargo.args(["runbook::upgrade", "moves_go_on_during_an_upgrade"]);
+        cargo.args(["runbook::upgrade", "moves_go_on_during_an_upgrade", "fixtures::mixed"]);
         cargo.env("KV_BIN", page::kv_path(Profile::Debug)?).env("KV_EARLIER_BIN", &earlier);
         shell::run(&mut cargo)
     })

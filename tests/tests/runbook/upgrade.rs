@@ -1,14 +1,15 @@
 //! A rolling upgrade, its rollback, and its end.
 //!
-//! `cargo xtask soak upgrade` passes the earlier release as `KV_EARLIER_BIN`. Without it, the same steps run with
-//! one release, which shows that they are harmless if there is nothing to upgrade.
+//! `cargo xtask soak upgrade` passes the earlier release as `KV_EARLIER_BIN`. Without it, all nodes run this
+//! release, but in a cluster that the earlier one has founded. So there is still an upgrade to finalize.
 
 use std::path::{Path, PathBuf};
 
 use kv_core::ClusterVersion;
-use kv_tests::{Cluster, NodeProcess, kv_path, wait_for_text};
+use kv_tests::{NodeProcess, kv_path, wait_for_text};
 
 use super::{Section, fill, has_keys};
+use crate::fixtures::earlier_cluster;
 use crate::rolling::{Balancer, under_load};
 
 const OLD_LARGE_VALUE: &str = "/v1/strong/keys/large-before";
@@ -22,7 +23,7 @@ fn an_upgrade_and_its_rollback_fail_no_request() {
     let differs = earlier.is_some();
     let mut upgrade = Section::of("Upgrade");
     let mut roll_back = Section::of("Roll back");
-    let mut cluster = Cluster::start_each(3, |_, node| node.use_program(old));
+    let mut cluster = earlier_cluster(old);
     fill(&cluster);
     let large_value = "v".repeat(1_000);
     cluster.nodes[0].store(OLD_LARGE_VALUE, large_value.as_bytes());
@@ -35,10 +36,10 @@ fn an_upgrade_and_its_rollback_fail_no_request() {
                 .says(5, "the release of n3 does not support");
         }
         restart(&mut cluster.nodes[2..], kv_path(), balancer);
-        assert_eq!(roll_back.run(&cluster.nodes[0]).contains("to reach version"), differs);
+        assert!(roll_back.run(&cluster.nodes[0]).contains("to reach version"));
         restart(&mut cluster.nodes, old, balancer);
         restart(&mut cluster.nodes, kv_path(), balancer);
-        assert_eq!(upgrade.run(&cluster.nodes[1]).contains("already has version"), !differs);
+        assert!(!upgrade.run(&cluster.nodes[1]).contains("already has version"));
         balancer.wait_for_writes();
     });
     for node in &cluster.nodes {
@@ -47,7 +48,7 @@ fn an_upgrade_and_its_rollback_fail_no_request() {
     }
     has_keys(&cluster.nodes[2]);
 
-    // Large values are now stored apart from their keys. The one from before is not migrated, and stays readable.
+    // Large values are stored apart from their keys, by both releases.
     cluster.nodes[0].store(NEW_LARGE_VALUE, large_value.as_bytes());
     for node in &cluster.nodes {
         assert_eq!(node.fetch(OLD_LARGE_VALUE).text(), large_value);
