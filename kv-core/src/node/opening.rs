@@ -277,10 +277,14 @@ fn hello(boot: &Boot, identity: &Identity, layout: Option<&Layout>) -> Hello {
 pub fn check_release(boot: &Boot, disk: &dyn Disk) -> Result<(), OpenError> {
     let Ok((mut store, _)) = Store::open_despite_damage(boot.storage, disk) else { return Ok(()) };
     let identity = read::<Identity>(&mut store, disk, IDENTITY, "the identity of the node");
-    match identity.and_then(|_| read::<Layout>(&mut store, disk, LAYOUT, "the layout")) {
-        Ok(layout) => check_version(layout.as_ref(), &boot.release),
-        Err(error @ OpenError::Unreadable(_)) => Err(error),
-        Err(_) => Ok(()),
+    // Damage to one of the two records must not hide what the other says.
+    let layout = read::<Layout>(&mut store, disk, LAYOUT, "the layout");
+    match (identity, layout) {
+        (Err(error @ OpenError::Unreadable(_)), _) | (_, Err(error @ OpenError::Unreadable(_))) => {
+            Err(error)
+        }
+        (_, Ok(layout)) => check_version(layout.as_ref(), &boot.release),
+        (_, Err(_)) => Ok(()),
     }
 }
 
