@@ -187,10 +187,8 @@ test('a host that does not know the type of WebAssembly can serve the page', asy
 
 test('old addresses lead to their sections', async ({ page, server }) => {
   for (const [old, now] of [
-    ['#learn/overlap/4', 'raft/#coupon-2'],
     ['replication/#stale-2', 'replication/#stale'],
     ['order/#causality-3', 'order/#causality-2'],
-    ['#learn/lock/2', 'failures/#lock'],
     ['failures/#overwritten', 'raft/#overwritten'],
     ['raft/#fencing-token', 'failures/#lock'],
   ]) {
@@ -237,13 +235,7 @@ test('an address that nothing has offers the search', async ({ server }) => {
   // The shared context allows no failed requests.
   const browser = await chromium.launch(LAUNCH);
   const page = await browser.newPage();
-  for (const address of [
-    'bloom-filters/',
-    'storage/bloom/filter',
-    'raft/#blom',
-    '#learn/bloomfilter/1',
-    '#bloom-filters',
-  ]) {
+  for (const address of ['bloom-filters/', 'storage/bloom/filter', 'raft/#blom', '#bloom-filters']) {
     await page.goto('about:blank');
     await page.goto(server.url + address, { waitUntil: 'commit' });
     await expect(page.getByRole('search'), address).toContainText(/Nothing has the address.*(Bloom filter|the index)/);

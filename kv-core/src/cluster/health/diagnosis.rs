@@ -32,7 +32,7 @@ pub struct Diagnosis {
     pub members: Vec<MemberHealth>,
     /// The pairs of members that both report the link between them as down.
     pub cuts: Vec<Vec<u16>>,
-    /// The number of partitions of `eventual` that lack a copy, or have one on a member that does not work or is cut off.
+    /// The number of partitions of `eventual` that lack a copy, or have one on a member that is down or cut off.
     pub under_replicated_partitions: u64,
 }
 
