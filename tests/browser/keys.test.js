@@ -39,7 +39,6 @@ test('a long answer that Escape has put away stays away while the run goes on', 
   const commandLine = page.getByRole('region', { name: 'Command line' });
   await enter(page, 'kv help');
   await expect(commandLine).toHaveClass(/grown/);
-  await prompt(page).blur();
   await page.keyboard.press('Escape');
 
   const frameNow = async () => Number(await run(page).getAttribute('data-frame'));

@@ -1,5 +1,5 @@
 /** A visitor's work is saved as it changes: no reload, Back, key or button loses it. */
-import { CHALLENGES, make, solutionOf } from './challenges.js';
+import { CHALLENGES, checked, make, solutionOf } from './challenges.js';
 import { button, enter, expect, figure, linkOf, live, more, output, run, shows, speed, test } from './fixtures.js';
 import { changeStored, storedEntries } from './storage.js';
 
@@ -281,7 +281,12 @@ test('Back returns from the next challenge to the solved homework', async ({ pag
   await open('?homework#challenge/stale-read');
   await giveName(page, 'Ann');
   const challenge = CHALLENGES.find(({ name }) => name === 'stale-read');
-  for (const move of await solutionOf(page, challenge)) await make(page, move);
+  const [cut] = await solutionOf(page, challenge);
+  await make(page, cut);
+  // The student's variant has other names for the clients.
+  await page.locator('.full [data-move^=write]').first().press('Enter');
+  await checked(page);
+  await page.locator('.full [data-move^=read]').last().press('Enter');
 
   await button(page, /^Next: /).click();
   await expect(button(page, 'Hand in')).toBeHidden();

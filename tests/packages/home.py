@@ -1,6 +1,7 @@
 """An empty home folder, in which a user installs and runs things."""
 
 import os
+import re
 import shutil
 import tarfile
 from pathlib import Path
@@ -62,8 +63,11 @@ class Home:
         self.processes.start("play", command, env=self.variables)
         wait_for("kv play", lambda: "kv is running" in self.processes.log("play").read_text())
 
-        check(b".wasm" in fetch(f"http://127.0.0.1:{page}/service-worker.js"), "the page has no simulator")
+        files = fetch(f"http://127.0.0.1:{page}/service-worker.js").decode()
+        simulator = re.search(r"assets/[\w-]+\.wasm", files)[0]
+        self.run("curl", "--fail", "--compressed", "--output", "simulator", f"http://127.0.0.1:{page}/{simulator}")
+        check((self.folder / "simulator").read_bytes().startswith(b"\0asm"), "the page has no simulator")
         check(b"#play" in fetch(f"http://127.0.0.1:{page}/"), "the page has no playground")
-        for url in [f"http://127.0.0.1:{console}/", f"http://{addresses[0]}/console/"]:
+        for url in [f"http://127.0.0.1:{console}/console/", f"http://{addresses[0]}/console/"]:
             check(b"<title>kv console" in fetch(url), f"{url} has no console")
         return addresses

@@ -10,11 +10,14 @@ from processes import check
 ROOT = Path(__file__).resolve().parents[2]
 # The nodes that the examples name. The tests replace them with nodes on free ports.
 USUAL_ADDRESSES = ["127.0.0.1:7101", "127.0.0.1:7102", "127.0.0.1:7103"]
+PROGRAM_BYTES_MAX = 45_000_000
 
 
 def program(processes, options):
     home = Home(processes, options)
-    _store_a_key(home, _unpack_program(home))
+    kv = _unpack_program(home)
+    check(kv.stat().st_size <= PROGRAM_BYTES_MAX, f"the program has {kv.stat().st_size} bytes")
+    _store_a_key(home, kv)
 
 
 def program_from_crate(processes, options):

@@ -4,15 +4,18 @@
 //! command builds the page first, so none embeds an old one. `kv-native/build.rs` says how the page gets into the
 //! program.
 
+mod embedded_page;
 mod pgo;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::{Result, ensure};
 
 use crate::page::{self, Optimization, Profile};
 use crate::{shell, workspace};
+pub(crate) use embedded_page::copy as copy_page;
 
 /// The environment variable that tells the build script of kv-native where the page is.
 const EMBED_PAGE: &str = "KV_EMBED_PAGE";
@@ -23,7 +26,10 @@ pub(crate) fn build(with_pgo: bool) -> Result<PathBuf> {
     ensure!(!with_pgo || cfg!(target_os = "linux"), "--pgo needs Linux; leave it out");
 
     let kv = if with_pgo {
-        pgo::build(&page::build(Optimization::Full)?)?
+        page::build(Optimization::Full)?;
+        let page = page_folder()?;
+        copy_page(&page)?;
+        pgo::build(&page)?
     } else {
         let page = build_page_and_library()?;
         shell::step("build kv", "one file with the server, the client and the page", || {
@@ -38,6 +44,8 @@ pub(crate) fn build(with_pgo: bool) -> Result<PathBuf> {
     fs::create_dir(&folder)?;
     let program = folder.join("kv");
     fs::copy(kv, &program)?;
+    // The names of functions are a seventh of the file. A panic still tells its message and its line.
+    shell::run(Command::new("strip").arg(&program))?;
     println!("\nThe program is {}", program.display());
     Ok(program)
 }
@@ -63,12 +71,6 @@ pub(crate) fn page_for_install(folder: &Path) -> Result<()> {
     copy_page(folder)
 }
 
-/// Replaces a folder with a copy of the built page.
-pub(crate) fn copy_page(folder: &Path) -> Result<()> {
-    remove(folder)?;
-    shell::run(shell::command("cp", workspace::root()).arg("-R").arg(page::folder()).arg(folder))
-}
-
 /// Builds the page, and meanwhile the library of kv-native. Returns the page's folder.
 ///
 /// Only `main.rs` of kv-native embeds the page, so the library need not wait for it. The library's build still sets
@@ -76,8 +78,15 @@ pub(crate) fn copy_page(folder: &Path) -> Result<()> {
 fn build_page_and_library() -> Result<PathBuf> {
     let mut cargo = workspace::cargo();
     cargo.args(["build", "--locked", "--release", "--package=kv-native", "--lib"]);
-    let library = || shell::run(cargo.env(EMBED_PAGE, page::folder()));
-    page::build_beside(Optimization::Full, library, || Ok(page::folder()))
+    let folder = page_folder()?;
+    let library = || shell::run(cargo.env(EMBED_PAGE, &folder));
+    page::build_beside(Optimization::Full, library, || copy_page(&folder))?;
+    Ok(folder)
+}
+
+/// The folder from which these commands embed the page.
+fn page_folder() -> Result<PathBuf> {
+    Ok(workspace::target_folder()?.join("embedded-page"))
 }
 
 /// Removes a folder with its contents, if it exists.
