@@ -1,5 +1,5 @@
 /** A visitor's work is saved as it changes: no reload, Back, key or button loses it. */
-import { CHALLENGES, checked, make, solutionOf } from './challenges.js';
+import { make } from './challenges.js';
 import { button, enter, expect, figure, linkOf, live, more, output, run, shows, speed, test } from './fixtures.js';
 import { changeStored, storedEntries } from './storage.js';
 
@@ -280,13 +280,8 @@ test('homework stays with its student, whatever they press', async ({ page, open
 test('Back returns from the next challenge to the solved homework', async ({ page, open }) => {
   await open('?homework#challenge/stale-read');
   await giveName(page, 'Ann');
-  const challenge = CHALLENGES.find(({ name }) => name === 'stale-read');
-  const [cut] = await solutionOf(page, challenge);
-  await make(page, cut);
-  // The student's variant has other names for the clients.
-  await page.locator('.full [data-move^=write]').first().press('Enter');
-  await checked(page);
-  await page.locator('.full [data-move^=read]').last().press('Enter');
+  // These moves solve Ann's variant.
+  for (const move of ['cut n2 n3', 'write tablet', 'read kiosk']) await make(page, move);
 
   await button(page, /^Next: /).click();
   await expect(button(page, 'Hand in')).toBeHidden();
