@@ -23,7 +23,10 @@ export const test = base.extend({
   context: async ({ context }, use) => {
     const errors = [];
     context.on('console', (message) => {
-      if (message.type() === 'error') errors.push(`${message.text()} at ${message.location().url}`);
+      const { url } = message.location();
+      // The site's console asks whether a node serves it, and Chromium logs the answer of a plain web server.
+      const isConsoleProbe = url.endsWith('/v1/cluster') && message.text().includes('404');
+      if (message.type() === 'error' && !isConsoleProbe) errors.push(`${message.text()} at ${url}`);
     });
     context.on('weberror', (thrown) => errors.push(thrown.error().message));
     await use(context);
