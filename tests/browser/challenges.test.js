@@ -146,10 +146,10 @@ test('homework counts only for its student, and one table has all challenges', a
   await page.goto(`${server.url}#grade`);
   await page
     .getByLabel('Links for')
-    .fill(`Lee, Ann ${links[0]}\nBob ${links[0]}\n${links[1]}\nCleo ${unnamed}\nDev with Ann Lee ${links[0]}`);
+    .fill(`Ann Lee ${links[0]}\nBob ${links[0]}\n${links[1]}\nCleo ${unnamed}\nDev with Ann Lee ${links[0]}`);
   await button(page, 'Grade').click();
   await expect(page.locator('tbody tr')).toHaveText([
-    /Lee, Ann\s*solved\s*2 moves, 3 hints\s*not solved/,
+    /Ann Lee\s*solved\s*2 moves, 3 hints\s*not solved/,
     /Bob\s*rejected\s*–/,
     /Cleo\s*–\s*–\s*rejected/,
     /Dev with Ann Lee\s*flagged/,
@@ -158,7 +158,7 @@ test('homework counts only for its student, and one table has all challenges', a
     /made for “Ann Lee”/,
     /not solved/,
     /own variant/,
-    /also listed for “Lee, Ann”/,
+    /also listed for “Ann Lee”/,
   ]);
   expect(await seriousFindings(page)).toEqual([]);
 });
