@@ -168,7 +168,7 @@ fn invalid_arguments_are_refused_with_an_error() {
         (&["sim", "--nodes", "900"], "from 1 to 200 nodes"),
         (&["sim", "--seeds", "1..3", "--trace"], "choose one seed"),
         (&["replay", &cut[..cut.len() / 2]], "link"),
-        (&["replay", "AQECAwQF"], "format 1"),
+        (&["replay", "CQEC8LKFBw"], "format 9"),
         (&["replay", "no-such.link"], "no file has this name"),
         (&["replay", "/dev/null"], "kv: /dev/null: the link is damaged or incomplete"),
         (&["replay", "/dev/zero"], "is too large to hold a share link"),
