@@ -20,12 +20,13 @@ export const test = base.extend({
     },
     { scope: 'worker' },
   ],
-  context: async ({ context }, use) => {
+  /** Whether the test may open the site's console, which asks whether a node serves it. Chromium logs that 404. */
+  visitsConsole: [false, { option: true }],
+  context: async ({ context, visitsConsole }, use) => {
     const errors = [];
     context.on('console', (message) => {
       const { url } = message.location();
-      // The site's console asks whether a node serves it, and Chromium logs the answer of a plain web server.
-      const isConsoleProbe = url.endsWith('/v1/cluster') && message.text().includes('404');
+      const isConsoleProbe = visitsConsole && url.endsWith('/v1/cluster') && message.text().includes('404');
       if (message.type() === 'error' && !isConsoleProbe) errors.push(`${message.text()} at ${url}`);
     });
     context.on('weberror', (thrown) => errors.push(thrown.error().message));

@@ -33,6 +33,9 @@ const STEPS = 10;
 const SEED = Number(process.env.SEED ?? 1);
 const SEQUENCES = Number(process.env.SEQUENCES ?? (process.env.KV_SOAK ? 100 : 3));
 
+// A random click may lead there.
+test.use({ visitsConsole: true });
+
 /** Tries sequences on the screens at these addresses. Each begins in a browser without saved work. */
 async function trySequences(page, urls, { seed, numRuns }) {
   const devtools = await page.context().newCDPSession(page);
