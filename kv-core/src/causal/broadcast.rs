@@ -86,6 +86,9 @@ struct RepairProgress {
     /// The counter after the last write that was sent.
     sent_until: u64,
 
+    /// The counter of the last write that this node had when the report came.
+    last_known: u64,
+
     /// Since when the replica has lacked the write `first_lacked`.
     lacked_since: Mono,
 
@@ -104,6 +107,7 @@ impl Backlog {
         let first_repair = RepairProgress {
             first_lacked,
             sent_until: first_lacked,
+            last_known: 0,
             lacked_since: now,
             repeat_at: now,
         };
@@ -116,10 +120,17 @@ impl Backlog {
             return false;
         }
 
+        // A replica is far behind if a whole repair does not bring it up to what was here at its previous report. Once
+        // it has all that was sent, a pause would only leave the link idle, and clients could write faster than that.
+        let is_far_behind = counters.end <= repair.last_known;
+        repair.last_known = self.updates.last_key_value().map_or(0, |(counter, _)| *counter);
+        let has_room = env.peers.link_has_room(peer, Size::Large);
+        let must_hurry = is_far_behind && has_room && repair.sent_until <= first_lacked;
+
         // A replica is stuck if it lacks the same write as in its last report. The message may be lost, or only slow.
         let is_stuck = repair.first_lacked == first_lacked;
         repair.first_lacked = first_lacked;
-        if is_stuck && now < repair.repeat_at {
+        if is_stuck && now < repair.repeat_at && !must_hurry {
             return false;
         }
 
@@ -130,10 +141,10 @@ impl Backlog {
             repair.lacked_since = now;
         }
 
-        let may_send = if env.peers.link_has_room(peer, Size::Large) {
+        let may_send = if has_room {
             // A replica that has advanced, but not to the end of the last repair, is probably still receiving writes.
             let has_all_that_was_sent = repair.sent_until == first_lacked;
-            is_stuck || has_all_that_was_sent
+            is_stuck || has_all_that_was_sent || must_hurry
         } else {
             // On a full link, a write may be on its way for much of the request timeout. Only after that is it lost.
             env.settings.span(Setting::RequestTimeoutMs) < now - repair.lacked_since

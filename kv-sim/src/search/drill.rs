@@ -105,6 +105,7 @@ pub const DRILLS: &[Drill] = &[
     drill("progress", "removal under load", progress::removal_under_load),
     drill("progress", "dormant links", progress::dormant_links),
     drill("progress", "catching up under load", catch_up::under_load),
+    drill("progress", "catching up with large values", catch_up::with_large_values),
     drill("one bad member", "member with a slow disk", |cluster| Flaw::SlowDisk.drill(cluster)),
     drill("one bad member", "member with a stuttering disk", |cluster| {
         Flaw::StutteringDisk.drill(cluster)

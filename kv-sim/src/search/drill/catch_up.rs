@@ -1,8 +1,8 @@
-//! A drill of progress: a replica that is behind must catch up while clients write at half the rate that its link can
+//! Drills of progress: a replica that is behind must catch up while clients write at half the rate that its link can
 //! carry.
 //!
-//! With a real bandwidth, that would take too much data to simulate. So the drill is a scale model: the bandwidth and
-//! the built-in limits of the nodes, such as the sizes of buffers, are all divided by [`DIVISOR`].
+//! With a real bandwidth, a long absence would take too much data to simulate. So [`under_load`] is a scale model: the
+//! bandwidth and the built-in limits of the nodes, such as the sizes of buffers, are all divided by [`DIVISOR`].
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -93,7 +93,44 @@ pub(super) fn under_load(cluster: &mut Cluster) -> Verdict {
     )
 }
 
-/// The bytes per second that the drill stands for: as many as a replica of `causal` can fetch, up to a maximum.
+/// A replica of `causal` is down for some seconds, at full scale, where its repairs crowd a link.
+///
+/// It gains about one second in each second. It may take half as long again, and the time of a first verdict.
+pub(super) fn with_large_values(cluster: &mut Cluster) -> Verdict {
+    const BYTES_PER_SECOND: u32 = 1_000_000;
+    const LARGE_VALUE_BYTES: usize = 50_000;
+    const PAUSE: Micros = Micros::from_millis(100);
+    const WRITES_BEFORE: u32 = 20;
+    const WRITES_UNTIL_VERDICT: u32 = 20;
+
+    cluster.start_over_with(cluster.setup.with_three_nodes().with_max_latency_ms(40))?;
+    cluster.act(Action::Bandwidth { per_second: BYTES_PER_SECOND, queue: 256 << 20 })?;
+
+    let value = cluster.random_value(LARGE_VALUE_BYTES);
+    let mut keys = (0..).map(key);
+    let mut write = |cluster: &mut Cluster| {
+        let key = keys.next().expect("the keys are endless");
+        cluster.send(0, put(Keyspace::Causal, key, value.clone()));
+        cluster.run_for(PAUSE);
+    };
+
+    let absent = one_of(&[1, 2], &mut cluster.rng);
+    let missed = one_of(&[40, 60, 120], &mut cluster.rng);
+    (0..WRITES_BEFORE).for_each(|_| write(cluster));
+    cluster.act(Action::Crash { node: absent })?;
+    (0..missed).for_each(|_| write(cluster));
+    cluster.act(Action::Restart { node: absent })?;
+
+    let writes_max = missed * 3 / 2 + WRITES_UNTIL_VERDICT;
+    let has_caught_up = (0..writes_max).any(|_| {
+        write(cluster);
+        cluster.is_ready(absent)
+    });
+    require!(has_caught_up, "n{} has missed {missed} writes, and stays behind", absent + 1);
+    Ok(())
+}
+
+/// The bytes per second that [`under_load`] stands for: as many as a replica of `causal` can fetch, up to a maximum.
 fn full_scale_bandwidth(cluster: &Cluster) -> u32 {
     const BYTES_PER_ROUND_TRIP: u32 = 512 << 10;
     const BYTES_PER_SECOND_MAX: u32 = 8 << 20;
