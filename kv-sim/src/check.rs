@@ -22,9 +22,9 @@ pub(crate) mod numbered_writes;
 mod operations;
 pub(crate) mod receipts;
 pub(crate) mod scans;
-pub(crate) mod strong;
+pub mod strong;
 pub(crate) mod violation_priority;
-pub(crate) mod watches;
+pub mod watches;
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -55,7 +55,7 @@ pub(crate) const OF_OPERATIONS: &[Check] =
     &[answer_deadlines::check, expiry::check, last_write::check, receipts::check_quorums];
 
 /// The checks of exchanges, after the mixed clients have used the healthy cluster.
-pub(crate) const OF_EXCHANGES: &[Check] = &[
+pub const OF_EXCHANGES: &[Check] = &[
     |run| scans::check(run, Keyspace::Eventual),
     |run| scans::check(run, Keyspace::Causal),
     answer_deadlines::check_failures,
@@ -66,7 +66,7 @@ pub(crate) const OF_EXCHANGES: &[Check] = &[
 
 /// What a check can see of a run.
 #[derive(Clone, Copy)]
-pub(crate) struct Evidence<'a> {
+pub struct Evidence<'a> {
     pub(crate) testbed: &'a Testbed,
     pub(crate) history: &'a History,
     /// From this time on, the cluster is healthy and all copies are equal. The time may be in the future.
@@ -77,11 +77,12 @@ pub(crate) struct Evidence<'a> {
 
 impl<'a> Evidence<'a> {
     /// The evidence of a run that has had no operations since it became healthy.
-    pub(crate) fn new(testbed: &'a Testbed, history: &'a History, healthy_since: Mono) -> Self {
+    pub fn new(testbed: &'a Testbed, history: &'a History, healthy_since: Mono) -> Self {
         Self { testbed, history, healthy_since, first_final_read: history.end() }
     }
 
-    pub(crate) fn first_violation(&self, checks: &[Check]) -> Option<Violation> {
+    /// The finding of the first of these checks that fails.
+    pub fn first_violation(&self, checks: &[Check]) -> Option<Violation> {
         checks.iter().find_map(|check| check(self))
     }
 

@@ -16,17 +16,17 @@
 //! its node.
 
 pub(crate) mod application;
-pub(crate) mod client;
+pub mod client;
 mod disk_losses;
-pub(crate) mod history;
-pub(crate) mod mixed;
-pub(crate) mod operations;
+pub mod history;
+pub mod mixed;
+pub mod operations;
 mod operator;
-pub(crate) mod requests;
+pub mod requests;
 pub(crate) mod scan_pages;
 mod sessions;
 pub(crate) mod timers;
-pub(crate) mod users;
+pub mod users;
 mod workload;
 
 use alloc::collections::BTreeMap;
@@ -62,7 +62,7 @@ const FIRST_SETTINGS_RETRY_DELAY: Micros = Micros::from_millis(100);
 
 /// All clients of a world, their open requests, and the records of what they have done.
 #[derive(Clone, Debug)]
-pub(crate) struct Clients {
+pub struct Clients {
     requests: Requests,
     reminders: Reminders,
     operations: Operations,
@@ -108,7 +108,8 @@ impl Clients {
         &mut self.operations
     }
 
-    pub(crate) fn exchanges(&self) -> &[Arc<Exchange>] {
+    /// The requests of mixed clients and drills so far, in the order in which they were sent.
+    pub fn exchanges(&self) -> &[Arc<Exchange>] {
         &self.exchanges
     }
 
@@ -126,7 +127,7 @@ impl Clients {
     }
 
     /// The node and the purpose of each open request.
-    pub(crate) fn open_requests(&self) -> impl Iterator<Item = (u16, Purpose)> {
+    pub fn open_requests(&self) -> impl Iterator<Item = (u16, Purpose)> {
         self.requests.iter()
     }
 
@@ -143,7 +144,7 @@ impl Clients {
     // Changing how the clients behave.
 
     /// From now on, a request fails at once if its node is busy, and does not ask again.
-    pub(crate) fn fail_while_busy(&mut self) {
+    pub fn fail_while_busy(&mut self) {
         self.requests.fail_while_busy();
     }
 
@@ -215,7 +216,7 @@ impl Clients {
     }
 
     /// Begins an exchange. `waiter` is the client that takes the answer.
-    pub(crate) fn exchange(&mut self, waiter: Option<ClientId>, exchange: Exchange) -> Submission {
+    pub fn exchange(&mut self, waiter: Option<ClientId>, exchange: Exchange) -> Submission {
         let purpose = Purpose::Exchange { number: self.exchanges.len(), waiter };
         let submission =
             Submission { node: exchange.node, purpose, request: exchange.request.clone() };
@@ -449,7 +450,7 @@ impl Clients {
     }
 
     /// What a client may look at when it chooses a request.
-    pub(crate) fn situation<'a>(&'a self, testbed: &'a Testbed) -> Situation<'a> {
+    pub fn situation<'a>(&'a self, testbed: &'a Testbed) -> Situation<'a> {
         Situation {
             testbed,
             workload: self.workload,

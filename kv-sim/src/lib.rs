@@ -25,11 +25,14 @@
 extern crate alloc;
 
 // ARCHITECTURE.md describes these layers.
-mod check;
-mod clients;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod check;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod clients;
 mod record;
 mod search;
-mod testbed;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod testbed;
 mod world;
 
 #[doc(inline)]
@@ -44,7 +47,7 @@ pub use self::{
     clients::scan_pages::{SCANNING_CLIENT, ScanPage, ScanRecord},
     clients::{history::History, operations::OperationRecord, requests::Outcome},
     record::{share_link, transcript},
-    search::{drill, fault_table, nemesis, scenario, shrink},
+    search::{fault_table, nemesis, scenario, shrink},
     testbed::action::{
         ACTIONS_MAX, Action, Choices, ClientOperation, Run, Scan, TimedAction, Verb,
     },

@@ -22,7 +22,7 @@ pub(crate) mod config;
 mod control;
 pub(crate) mod durable_disk;
 mod inspect;
-pub(crate) mod machine;
+pub mod machine;
 pub(crate) mod network;
 mod operation;
 pub(crate) mod queue;

@@ -111,7 +111,11 @@ impl World {
     }
 
     /// Creates the machines, but starts none of them. The first `founders` of them are to found the cluster.
-    pub(crate) fn switched_off(config: SimConfig, founders: u16) -> Result<Self, ActionRefused> {
+    ///
+    /// # Errors
+    ///
+    /// If the configuration is not valid.
+    pub fn switched_off(config: SimConfig, founders: u16) -> Result<Self, ActionRefused> {
         let testbed = Testbed::new(config, founders)?;
         let clients = Clients::new(testbed.config());
         Ok(Self {
@@ -149,7 +153,7 @@ impl World {
     }
 
     /// Runs all events up to a time, however many there are.
-    pub(crate) fn advance_to(&mut self, until: Mono) {
+    pub fn advance_to(&mut self, until: Mono) {
         self.run_until(until, u64::MAX);
     }
 
@@ -247,44 +251,50 @@ impl World {
         self.monitor().durability_violation()
     }
 
-    pub(crate) fn testbed_mut(&mut self) -> &mut Testbed {
+    /// The machines and the network. No recording repeats what is changed through this.
+    pub fn testbed_mut(&mut self) -> &mut Testbed {
         &mut self.testbed
     }
 
-    pub(crate) fn clients(&self) -> &Clients {
+    /// The clients, with all that they have sent.
+    pub fn clients(&self) -> &Clients {
         &self.listeners.clients
     }
 
-    pub(crate) fn clients_mut(&mut self) -> &mut Clients {
+    /// The clients. No recording repeats what is changed through this.
+    pub fn clients_mut(&mut self) -> &mut Clients {
         &mut self.listeners.clients
     }
 
-    pub(crate) fn monitor(&self) -> &Monitor {
+    /// What has watched the nodes during the run.
+    pub fn monitor(&self) -> &Monitor {
         &self.listeners.monitor
     }
 
-    pub(crate) fn monitor_mut(&mut self) -> &mut Monitor {
+    /// The monitor, to tell it what to expect.
+    pub fn monitor_mut(&mut self) -> &mut Monitor {
         &mut self.listeners.monitor
     }
 
     // Inputs for nodes. A `Submission` is a client's request, together with its node and its purpose.
 
-    pub(crate) fn start(&mut self, node: u16) {
+    /// Starts a node, without an action in the recording.
+    pub fn start(&mut self, node: u16) {
         self.testbed.start(node, &mut self.listeners);
     }
 
     /// Passes an input to a running node at once. Unlike a client's request, it does not wait while the node is paused.
-    pub(crate) fn deliver(&mut self, node: u16, input: Input) {
+    pub fn deliver(&mut self, node: u16, input: Input) {
         self.testbed.deliver(node, input, &mut self.listeners);
     }
 
     /// Sends a request to a running node.
-    pub(crate) fn ask(&mut self, submission: Submission) {
+    pub fn ask(&mut self, submission: Submission) {
         self.ask_as(None, submission);
     }
 
     /// Like [`Self::ask`], for a client that the node can tell from others.
-    pub(crate) fn ask_as(&mut self, client: Option<Client>, submission: Submission) {
+    pub fn ask_as(&mut self, client: Option<Client>, submission: Submission) {
         let node = submission.node;
         // The clients note the request as open, so that they can match its answer, and turn it into an input.
         if let Some(input) = self.listeners.clients.open(&mut self.testbed, submission, client) {

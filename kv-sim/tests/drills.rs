@@ -1,247 +1,245 @@
-//! Runs every drill with several seeds, and checks that the drills find the bugs that break a promise.
+//! Drills: simulated incidents that check what a cluster promises beyond correct reads.
 //!
-//! `DRILL=NAME` selects the drills whose names contain this text, and `SEEDS=FIRST..END` other seeds. `TRACE=1`
-//! prints the events of the runs that fail.
+//! A [trial](kv_sim::trial) attacks at random, and asks whether any answer was wrong. A cluster that serves nothing
+//! passes that. A drill stages one incident, and requires that the cluster keeps serving, keeps its copies, cleans up,
+//! and tells the truth about itself. Its seed chooses the number of nodes, their zones and weights, the shards, the
+//! latency and the victim. It aims its actions itself, often beyond what a random [fault](kv_sim::fault_table) may do.
+//!
+//! [`DRILLS`] lists all drills, each with the promise that it checks and with its function. That function gets a
+//! healthy cluster, and returns an error with a description if the cluster breaks the promise.
 
-use std::env;
-use std::ops::Range;
+mod access;
+mod admission;
+mod advice;
+mod agreement;
+mod backup;
+mod bad_member;
+mod calls;
+mod catch_up;
+mod cleanup;
+mod cluster;
+mod copies;
+mod emptied_founder;
+mod folder_backup;
+mod healthy;
+mod keyspace;
+mod last_delete;
+mod ledger;
+mod link_cuts;
+mod long_history;
+mod long_range;
+mod lost_folders;
+mod moving_reads;
+mod namesake;
+mod open_watch;
+mod progress;
+mod ready;
+mod recovery;
+mod repair;
+mod rights;
+mod rollback;
+mod runs;
+mod safe_to_stop;
+mod sequential_model;
+mod sessions;
+mod setup;
+mod status;
+mod stray_copy;
+mod succession;
+mod time;
+mod timed_load;
+mod true_health;
+mod unfinished_move;
+mod upgrade;
+mod watch_backlog;
+mod watches;
 
-use kv_core::primitives::injected_bugs::{Bug, inject};
+use bad_member::Flaw;
+use cluster::Cluster;
+use setup::Setup;
+
+use kv_core::model::Keyspace;
+use kv_core::model::release::ClusterVersion;
+use kv_core::model::time::Mono;
 use kv_sim::TraceEntry;
-use kv_sim::drill::DRILLS;
+use kv_sim::checker::{Guarantee, Violation};
 
-use crate::test_or_soak;
+/// An incident, with the checks that follow it.
+#[derive(Clone, Copy, Debug)]
+struct Drill {
+    /// The name of the promise that the drill checks, such as "progress". Many drills share one promise.
+    promise: &'static str,
 
-/// The number of seeds within which a bug must be found.
-const SEEDS_MAX: u64 = 30;
+    /// The name of the incident, such as "hung disk".
+    name: &'static str,
 
-fn seeds() -> Range<u64> {
-    let Ok(text) = env::var("SEEDS") else { return test_or_soak(0..6, 0..200) };
-    let (first, end) = text.split_once("..").expect("SEEDS is FIRST..END");
-    first.parse().expect("FIRST is a number")..end.parse().expect("END is a number")
+    /// The function that stages the incident and checks the outcome.
+    stage: Procedure,
 }
 
-#[expect(clippy::print_stdout, reason = "a test shows its output if it fails")]
-fn trace(entry: &TraceEntry) {
-    if env::var_os("TRACE").is_some() {
-        println!("{} ms, n{}: {:?}", entry.at.0 / 1_000, entry.node + 1, entry.event.kind);
+/// All drills.
+const DRILLS: &[Drill] = &[
+    drill("answers", "strong model", sequential_model::strong_model),
+    drill("answers", "transactions", sequential_model::transactions),
+    drill("answers", "large deletes", sequential_model::large_deletes),
+    drill("answers", "long range", long_range::long_range),
+    drill("answers", "scan past tombstones", sequential_model::scan_past_tombstones),
+    drill("answers", "watch across restarts", sequential_model::watch_across_restarts),
+    drill("watches", "watch that is cut off", watches::cut_off),
+    drill("watches", "watch that is partly cut", watches::partly_cut),
+    drill("watches", "watch with a bad disk", watches::bad_disk),
+    drill("watches", "watch over slow links", watches::slow_links),
+    drill("watches", "watch with a backlog", watch_backlog::at_slow_node),
+    drill("watches", "watch at a removed node", watches::removed),
+    drill("watches", "watch across elections", watches::elections),
+    drill("progress", "hung disk", progress::hung_disk),
+    drill("progress", "lost zone", progress::lost_zone),
+    drill("progress", "killed leader", succession::killed_leader),
+    drill("progress", "false hints", succession::false_hints),
+    drill("progress", "one-way link", progress::one_way_link),
+    drill("progress", "silent reader", progress::silent_reader),
+    drill("progress", "rolling restart", progress::rolling_restart),
+    drill("progress", "removal under load", progress::removal_under_load),
+    drill("progress", "dormant links", progress::dormant_links),
+    drill("progress", "catching up under load", catch_up::under_load),
+    drill("progress", "catching up with large values", catch_up::with_large_values),
+    drill("one bad member", "member with a slow disk", |cluster| Flaw::SlowDisk.drill(cluster)),
+    drill("one bad member", "member with a stuttering disk", |cluster| {
+        Flaw::StutteringDisk.drill(cluster)
+    }),
+    drill("one bad member", "slow sync beside a slow disk", bad_member::slow_disk_and_a_slow_sync),
+    drill("one bad member", "member with slow links", |cluster| Flaw::SlowLinks.drill(cluster)),
+    drill("one bad member", "member with narrow links", |cluster| Flaw::NarrowLinks.drill(cluster)),
+    drill("one bad member", "member with lossy links", |cluster| Flaw::LossyLinks.drill(cluster)),
+    drill("one bad member", "member with flapping links", |cluster| {
+        Flaw::FlappingLinks.drill(cluster)
+    }),
+    drill("one bad member", "member with repeated pauses", |cluster| Flaw::Pauses.drill(cluster)),
+    drill("one bad member", "member with a crash loop", |cluster| Flaw::CrashLoop.drill(cluster)),
+    drill("one bad member", "member without file descriptors", |cluster| {
+        Flaw::NoFiles.drill(cluster)
+    }),
+    drill("one bad member", "all alike", bad_member::all_alike),
+    drill("one bad member", "idle hung disk", bad_member::idle_hung_disk),
+    drill("one bad member", "one slow link", bad_member::one_slow_link),
+    drill("one bad member", "one lossy link", bad_member::one_lossy_link),
+    drill("one bad member", "distant member", bad_member::distant_member),
+    drill("admission", "flood of strong", |cluster| admission::flood(cluster, Keyspace::Strong)),
+    drill("admission", "flood of eventual", |cluster| {
+        admission::flood(cluster, Keyspace::Eventual)
+    }),
+    drill("admission", "flood of causal", |cluster| admission::flood(cluster, Keyspace::Causal)),
+    drill("admission", "flood of reads", admission::flood_of_reads),
+    drill("admission", "renewal behind a value", admission::renewal_behind_value),
+    drill("admission", "flood of sessions", sessions::flood),
+    drill("admission", "burst", admission::burst),
+    drill("ready", "partial partition", ready::partial_partition),
+    drill("ready", "cut of dormant links", ready::dormant_links),
+    drill("ready", "links too slow for a request", ready::slow_links),
+    drill("copies", "replacement", copies::replacement),
+    drill("copies", "unconfirmed copies", copies::unconfirmed),
+    drill("copies", "outage of reads", copies::outage_of_reads),
+    drill("copies", "bulk load", copies::bulk_load),
+    drill("copies", "rollback among witnesses", rollback::among_witnesses),
+    drill("copies", "rollback without a witness", rollback::without_witness),
+    drill("repair", "any folders lost", lost_folders::any_folders),
+    drill("repair", "lagging witness", repair::lagging_witness),
+    drill("repair", "slow causal copy", repair::slow_causal_copy),
+    drill("repair", "survivor lost", repair::survivor_lost),
+    drill("repair", "stray copy", stray_copy::in_place_of_original),
+    drill("repair", "two histories", repair::two_histories),
+    drill("repair", "two recoveries", repair::two_recoveries),
+    drill("repair", "second cluster", repair::second_cluster),
+    drill("repair", "emptied founder", emptied_founder::among_members),
+    drill("repair", "emptied founder alone", emptied_founder::before_members),
+    drill("agreement", "wrong replica", agreement::wrong_replica),
+    drill("agreement", "wrong layout", agreement::wrong_layout),
+    drill("agreement", "no majority agrees", agreement::no_majority),
+    drill("clean-up", "mass delete", cleanup::mass_delete),
+    drill("clean-up", "history", cleanup::history),
+    drill("clean-up", "last delete", last_delete::frees_its_space),
+    drill("clean-up", "full disks", cleanup::full_disks),
+    drill("clean-up", "one full replica", cleanup::one_full_replica),
+    drill("clean-up", "delete after replacement", cleanup::after_replacement),
+    drill("clean-up", "delete after a lost disk", cleanup::after_lost_disk),
+    drill("clean-up", "causal tombstones", cleanup::causal_tombstones),
+    drill("long histories", "many restarts", long_history::restarts),
+    drill("long histories", "many restarts alone", long_history::restarts_alone),
+    drill("long histories", "outage after a rollback", long_history::repeated_after_rollback),
+    drill("long histories", "many joins", long_history::joins),
+    drill("long histories", "many settings", long_history::settings),
+    drill("status", "catching up", status::catching_up),
+    drill("status", "healthy after changes", healthy::after_changes),
+    drill("status", "firewall", healthy::firewall),
+    drill("status", "backup", status::backup),
+    drill("status", "missed users", rights::missed_users),
+    drill("access", "long cut", access::long_cut),
+    drill("access", "waiting requests", access::waiting_requests),
+    drill("access", "forwarded writes", access::forwarded_writes),
+    drill("access", "switching off and on", access::off_and_on),
+    drill("access", "scan while users change", access::scan_while_users_change),
+    drill("time", "wrong clock", time::wrong_clock),
+    drill("time", "expired siblings", time::expired_siblings),
+    drill("time", "lifetime across leaders", time::across_leaders),
+    drill("status", "safe to stop", safe_to_stop::random_states),
+    drill("operations", "upgrade", upgrade::rolling),
+    drill("operations", "restore", backup::restore),
+    drill("operations", "stopped folder", folder_backup::restore),
+    drill("operations", "folder with a snapshot", folder_backup::during_snapshot),
+    drill("operations", "namesake", namesake::during_restart),
+    drill("operations", "lost majority", recovery::lost_majority),
+    drill("operations", "deposed survivor", recovery::deposed_survivor),
+    drill("operations", "damaged logs", recovery::damaged_logs),
+    drill("progress", "reads during a move", moving_reads::during_move),
+    drill("progress", "failed join", unfinished_move::failed_join),
+    drill("status", "move with members down", unfinished_move::with_members_down),
+];
+
+const fn drill(promise: &'static str, name: &'static str, stage: Procedure) -> Drill {
+    Drill { promise, name, stage }
+}
+
+type Procedure = fn(&mut Cluster) -> Verdict;
+
+/// The outcome of a step of a drill. The error becomes the description of the [`Violation`].
+type Verdict<T = ()> = Result<T, String>;
+
+impl Drill {
+    /// Runs the drill. The same seed gives the same run.
+    ///
+    /// # Errors
+    ///
+    /// If the cluster breaks the drill's promise, or its alarms are wrong. `trace` then gets the latest events of all
+    /// nodes, unless the cluster could not even be founded.
+    fn run(&self, seed: u64, trace: impl FnMut(&TraceEntry)) -> Result<(), Violation> {
+        let setup = Setup::of(seed);
+        let broken = |at, why| {
+            let description = format!("{}, {setup:?}: {why}", self.name);
+            Violation::new(Guarantee::Promise(self.promise), Vec::new(), at, description)
+        };
+
+        let founded = Cluster::found(setup.clone(), ClusterVersion::NEWEST);
+        let mut cluster = founded.map_err(|why| broken(Mono(0), why))?;
+        if let Err(why) = self.stage_and_check_alarms(&mut cluster) {
+            cluster.world.trace_since(0).for_each(trace);
+            return Err(broken(cluster.world.now(), why));
+        }
+        Ok(())
+    }
+
+    /// Stages the incident. An *alarm* is a node's report that replicas differ, and must not occur without a cause.
+    fn stage_and_check_alarms(&self, cluster: &mut Cluster) -> Verdict {
+        (self.stage)(cluster)?;
+        cluster.world.monitor().check_alarms(cluster.world.actions())
     }
 }
 
-fn check(promise: &str) {
-    let wanted = env::var("DRILL").unwrap_or_default();
-    let drills =
-        DRILLS.iter().filter(|drill| drill.promise == promise && drill.name.contains(&wanted));
-    let broken = drills.flat_map(|drill| {
-        seeds().filter_map(|seed| {
-            crate::naming_panics(drill.name, seed, || drill.run(seed, trace).err())
-        })
-    });
-    let broken: Vec<String> = broken.map(|violation| violation.to_string()).collect();
-    assert!(broken.is_empty(), "{} runs break the promise:\n{}", broken.len(), broken.join("\n"));
-}
-
-#[test]
-#[ignore = "slow"]
-fn answers_agree_with_a_model() {
-    check("answers");
-}
-
-#[test]
-#[ignore = "slow"]
-fn watches_deliver_or_end() {
-    check("watches");
-}
-
-#[test]
-#[ignore = "slow"]
-fn healthy_nodes_make_progress() {
-    check("progress");
-}
-
-#[test]
-#[ignore = "slow"]
-fn ready_nodes_serve() {
-    check("ready");
-}
-
-#[test]
-#[ignore = "slow"]
-fn what_is_admitted_finishes() {
-    check("admission");
-}
-
-#[test]
-#[ignore = "slow"]
-fn one_bad_member_does_not_slow_the_rest() {
-    check("one bad member");
-}
-
-#[test]
-#[ignore = "slow"]
-fn everything_keeps_its_copies() {
-    check("copies");
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_repair_never_loses_more_than_the_fault_did() {
-    check("repair");
-}
-
-#[test]
-#[ignore = "slow"]
-fn replicas_that_differ_are_found() {
-    check("agreement");
-}
-
-#[test]
-#[ignore = "slow"]
-fn deleted_data_is_cleaned_up() {
-    check("clean-up");
-}
-
-#[test]
-#[ignore = "slow"]
-fn deleted_keys_stay_deleted_after_long_histories() {
-    check("long histories");
-}
-
-#[test]
-#[ignore = "slow"]
-fn the_status_is_honest() {
-    check("status");
-}
-
-#[test]
-#[ignore = "slow"]
-fn nobody_is_served_without_rights() {
-    check("access");
-}
-
-#[test]
-#[ignore = "slow"]
-fn lifetimes_end_on_time() {
-    check("time");
-}
-
-#[test]
-#[ignore = "slow"]
-fn clusters_survive_upgrades_restores_and_recoveries() {
-    check("operations");
-}
-
-#[test]
-fn the_first_run_of_each_repair_loses_nothing() {
-    for drill in DRILLS.iter().filter(|drill| drill.promise == "repair") {
-        assert_eq!(drill.run(2, trace), Ok(()));
-    }
-}
-
-/// The seeds of these runs are beyond the few that every test run tries.
-#[test]
-#[ignore = "slow"]
-fn runs_that_once_failed_keep_their_promises() {
-    for (name, seed, situation) in [
-        ("watch across restarts", 8, "a forwarded request is repeated before its refusal arrives"),
-        ("watch across restarts", 20, "a forwarded watch is answered late"),
-        ("watch across restarts", 95, "a member crashes while it is asked for its feed"),
-        ("watch across elections", 13, "split votes keep a shard without a leader for long"),
-        ("watch that is cut off", 14, "answers still arrive after the way out was cut"),
-        ("watch with a bad disk", 16, "each read waits for two slow syncs"),
-        ("no majority agrees", 59, "a voter restarts during the dispute"),
-        ("links too slow for a request", 69, "the node is not yet sure that it is impaired"),
-        ("links too slow for a request", 84, "a write arrives while the votes are split"),
-        ("flood of strong", 25, "the first replica of the only shard does not lead"),
-        ("flood of strong", 71, "the leader hands over during the flood"),
-        ("flood of strong", 149, "one link is full while the others are fast"),
-        ("flood of strong", 134, "a replica catches up on a link that also carries requests"),
-        ("flood of strong", 151, "fast links finish their writes before a full one"),
-        ("flood of strong", 176, "the allowance could grow again right after a late write"),
-        ("cut of dormant links", 186, "the links to all owners of a key are cut"),
-        ("stopped folder", 157, "the damage hits the settings"),
-        ("burst", 42, "each write takes three long round trips"),
-        ("all alike", 18, "one idle member has the first three slow syncs"),
-        ("all alike", 46, "the others' ceilings rise only after one member's grace period"),
-        ("member with lossy links", 12, "the successor of a leader that resigns is not elected"),
-        ("member with lossy links", 82, "one of the links loses hardly any heartbeats"),
-        ("watch with a bad disk", 96, "a round takes too long for a sign of life"),
-        ("flood of eventual", 19, "large copies crowd a link that other requests need"),
-        ("flood of causal", 12, "the first values need seconds on the link"),
-        ("flood of causal", 106, "small writes follow the reply to a large one"),
-        ("flood of reads", 15, "large answers are asked for twice"),
-        ("flood of reads", 67, "a follower passes all its large reads on at once"),
-        ("member with a slow disk", 16, "an impaired member falls behind again and again"),
-        ("member with a slow disk", 38, "it is one of only two replicas of a causal shard"),
-        ("member with slow links", 26, "a transfer takes longer than an election timeout"),
-        ("member with a crash loop", 47, "the timer of the impaired member is the shortest"),
-        ("member with lossy links", 172, "the old leader refuses a successor that is elected"),
-        ("member with flapping links", 194, "the other two split their votes twice"),
-        (
-            "member with flapping links",
-            150,
-            "the impaired leader loses its quorum, and could stand first",
-        ),
-        (
-            "member with flapping links",
-            154,
-            "the impaired member could win after three split votes",
-        ),
-        ("member with narrow links", 181, "the last messages of a leader that resigns arrive late"),
-        ("removal under load", 107, "a former replica takes the removed member for the leader"),
-        ("watch at a removed node", 130, "layouts follow each other faster than a read ends"),
-        ("reads during a move", 19, "partitions begin new phases faster than a scan ends"),
-        ("flood of causal", 40, "reports cross the first broadcast"),
-        ("flood of reads", 81, "a forwarded write must overtake large answers twice"),
-        ("many joins", 121, "the new node replaces a running owner"),
-        ("safe to stop", 37, "only a member that is no owner reaches two owners"),
-        ("catching up", 47, "committed entries wait for a busy store"),
-        ("full disks", 151, "a follower takes values until it cannot flush them"),
-        ("full disks", 172, "causal deletes wait behind puts that do not fit"),
-        ("full disks", 28, "a flush has no room until the tables are swept"),
-        ("full disks", 66, "a follower has no room for the puts before the deletes"),
-    ] {
-        let drill = DRILLS.iter().find(|drill| drill.name == name).expect("the drill exists");
-        assert_eq!(drill.run(seed, trace), Ok(()), "{situation}");
-    }
-}
-
-#[test]
-#[ignore = "slow"]
-fn every_bug_that_breaks_a_promise_is_found() {
-    let escapes = |bug: &Bug| {
-        let drill =
-            DRILLS.iter().find(|drill| drill.name == drill_for(*bug)).expect("the drill exists");
-        inject(Some(*bug));
-        let found = (0..SEEDS_MAX).find_map(|seed| Some((seed, drill.run(seed, |_| ()).err()?)));
-        inject(None);
-        println!("{bug:?}: {found:?}");
-        found.is_none_or(|(seed, _)| drill.run(seed, |_| ()).is_err())
+/// Ends a check with a message, unless a condition holds.
+macro_rules! require {
+    ($condition:expr, $($message:tt)+) => {
+        if !$condition {
+            return Err(format!($($message)+));
+        }
     };
-    let wanted = env::var("DRILL").unwrap_or_default();
-    let bugs = Bug::FOUND_BY_DRILLS.iter().copied().filter(|bug| drill_for(*bug).contains(&wanted));
-    let escaped: Vec<Bug> = bugs.filter(escapes).collect();
-    assert_eq!(escaped, [], "no seed fails with these bugs and passes without them");
 }
-
-/// The drill that must find a bug. Each family of drills has one bug.
-fn drill_for(bug: Bug) -> &'static str {
-    match bug {
-        Bug::ExpiryUnreported => "strong model",
-        Bug::SilentFeedsIgnored => "watch that is cut off",
-        Bug::StopWithoutHandOver => "rolling restart",
-        Bug::SlowLeaderStays => "member with a slow disk",
-        Bug::WindowIgnoresLink => "flood of strong",
-        Bug::NoDetours => "partial partition",
-        Bug::UnconfirmedCopyForgotten => "unconfirmed copies",
-        Bug::StrayBelieved => "stray copy",
-        Bug::DigestsNotCompared => "wrong replica",
-        Bug::DeadDataKept => "mass delete",
-        Bug::ActorForEachStart => "many restarts",
-        Bug::CutLinksIgnored => "safe to stop",
-        Bug::ConfirmationNeverEnds => "long cut",
-        Bug::OwnClockTrusted => "wrong clock",
-        Bug::NamesakeAdmitted => "namesake",
-        other => panic!("no drill is meant to find {other:?}"),
-    }
-}
+use require;

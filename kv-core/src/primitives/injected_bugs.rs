@@ -14,7 +14,7 @@
 //! To add a bug:
 //!
 //! 1. Append it to [`Bug`] with the next number, and check [`is_injected`] in the code that it affects.
-//! 2. Add it to one of the lists, such as [`Bug::RAFT`]. `bugs.rs` and `drills.rs` in `kv-sim/tests`, and
+//! 2. Add it to one of the lists, such as [`Bug::RAFT`]. `bugs.rs` and `drills/runs.rs` in `kv-sim/tests`, and
 //!    `kv-core/tests/raft/bugs.rs`, then require that a search finds it. A bug that is in no list is only for the page
 //!    or for a single test.
 

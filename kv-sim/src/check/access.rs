@@ -37,7 +37,7 @@ use crate::testbed::Testbed;
 use crate::testbed::clock::Clocks;
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct AccessChecker {
+pub struct AccessChecker {
     /// The users and roles in each layout.
     versions: BTreeMap<(ClusterId, Epoch), AuthVersion>,
     /// The latest epoch that each node has had.
@@ -59,7 +59,7 @@ struct AuthVersion {
 
 impl AccessChecker {
     /// Describes the first wrong answer.
-    pub(crate) fn verdict(&self) -> Result<(), String> {
+    pub fn verdict(&self) -> Result<(), String> {
         match &self.problem {
             Some(problem) => Err(problem.clone()),
             None => Ok(()),
@@ -67,7 +67,7 @@ impl AccessChecker {
     }
 
     /// How many requests of each kind have succeeded while tokens were required, and how many were denied.
-    pub(crate) fn counts(&self) -> &BTreeMap<&'static str, u64> {
+    pub fn counts(&self) -> &BTreeMap<&'static str, u64> {
         &self.counts
     }
 

@@ -92,7 +92,8 @@ impl Violation {
     /// The most operations that a violation lists.
     pub const OPERATIONS_MAX: usize = 32;
 
-    pub(crate) fn new(
+    #[doc(hidden)]
+    pub fn new(
         guarantee: Guarantee,
         mut operations: Vec<u64>,
         at: Mono,

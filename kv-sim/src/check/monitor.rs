@@ -31,7 +31,7 @@ use crate::testbed::action::TimedAction;
 
 /// Remembers the first problem of each kind. The monitor never changes a run.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Monitor {
+pub struct Monitor {
     /// Checks what the nodes send, if [`Self::check_durability`] was called.
     durability: Option<DurabilityChecker>,
     access: AccessChecker,
@@ -61,12 +61,12 @@ impl Monitor {
     }
 
     /// The receiver and the name of the first message that was too new for the receiver's release.
-    pub(crate) fn misunderstood(&self) -> Option<(u16, &'static str)> {
+    pub fn misunderstood(&self) -> Option<(u16, &'static str)> {
         self.misunderstood
     }
 
     /// Notes that a node was given data that the others do not have, so that an alarm is right.
-    pub(crate) fn expect_alarms(&mut self) {
+    pub fn expect_alarms(&mut self) {
         self.has_false_data = true;
     }
 
@@ -125,7 +125,7 @@ impl Monitor {
         }
     }
 
-    pub(crate) fn access(&self) -> &AccessChecker {
+    pub fn access(&self) -> &AccessChecker {
         &self.access
     }
 
@@ -166,7 +166,7 @@ impl Monitor {
     }
 
     /// Checks that no node has found replicas to differ, unless the simulator has falsified data or taken some away.
-    pub(crate) fn check_alarms(&self, actions: &[TimedAction]) -> Result<(), String> {
+    pub fn check_alarms(&self, actions: &[TimedAction]) -> Result<(), String> {
         // A fault that rolls a disk back makes its node forget what it has acknowledged.
         let may_differ =
             self.has_false_data || actions.iter().any(|timed| timed.action.rolls_back());

@@ -11,7 +11,7 @@
 //! 3. If compaction overtakes the watcher, the replay lacks some revisions, and step 2 accepts any records for those.
 //!    [`sightings`] then still compares the answers with each other.
 
-pub(crate) mod model;
+pub mod model;
 mod replay;
 mod sightings;
 

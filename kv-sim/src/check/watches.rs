@@ -104,7 +104,7 @@ fn stuck_watch(run: &Evidence<'_>, keyspace: &str) -> Option<Violation> {
 }
 
 /// Whether a watch of `eventual` has ended, so that another one had to begin.
-pub(crate) fn has_ended(history: &History) -> bool {
+pub fn has_ended(history: &History) -> bool {
     // Within one watch, all requests without a position come before those with one. So `continues` goes from `false`
     // to `true`, which is sorted, and returns to `false` only when a new watch begins.
     !eventual_polls(history).is_sorted_by_key(|poll| poll.continues())

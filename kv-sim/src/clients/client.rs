@@ -25,7 +25,7 @@ use crate::testbed::config::{Mix, Workload};
 
 /// A client sends requests, but checks no answers. Requests and answers enter the history, where [`crate::check`] finds
 /// them.
-pub(crate) trait Client: CloneClient + Debug + Send + Sync {
+pub trait Client: CloneClient + Debug + Send + Sync {
     /// The names of all kinds of exchanges ([`ChosenRequest::Other`]) that the client may send, such as "strong: scan".
     /// A report counts the successes of each kind, and needs this list to show the kinds that never succeeded.
     fn exchange_kinds(&self) -> &'static [&'static str];
@@ -48,7 +48,7 @@ pub(crate) trait Client: CloneClient + Debug + Send + Sync {
 }
 
 /// What a client sends.
-pub(crate) enum ChosenRequest {
+pub enum ChosenRequest {
     /// A read or write of one key.
     Operation(ClientOperation),
     /// Any other request, with the name of its kind. The history calls such a request an *exchange*.
@@ -58,7 +58,7 @@ pub(crate) enum ChosenRequest {
 }
 
 /// What a client can see of the world.
-pub(crate) struct Situation<'a> {
+pub struct Situation<'a> {
     pub(super) testbed: &'a Testbed,
     pub(super) workload: Workload,
     /// The share of generated operations that use the `causal` keyspace.
@@ -92,7 +92,8 @@ impl Situation<'_> {
 }
 
 /// Lets a world be cloned with its clients. A trait object cannot require `Clone` itself.
-pub(crate) trait CloneClient {
+pub trait CloneClient {
+    /// A copy of this client.
     fn boxed(&self) -> Box<dyn Client>;
 }
 
@@ -108,8 +109,10 @@ impl Clone for Box<dyn Client> {
     }
 }
 
+/// Names a client among those of its sort.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum ClientId {
+pub enum ClientId {
+    /// A client of the workload.
     Generated(u16),
     /// A position in [`super::mixed::CLIENTS`].
     Mixed(u16),

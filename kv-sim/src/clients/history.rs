@@ -31,7 +31,7 @@ use crate::clients::requests::Outcome;
 use crate::testbed::Testbed;
 
 /// A time that no run reaches.
-pub(crate) const NEVER: Mono = Mono(u64::MAX);
+pub const NEVER: Mono = Mono(u64::MAX);
 
 /// All operations and exchanges of a run.
 #[derive(Clone, Debug, Default)]
@@ -150,15 +150,19 @@ impl History {
 
 /// A request with its outcome.
 #[derive(Clone, Debug)]
-pub(crate) struct Exchange {
+pub struct Exchange {
     /// What sort of request this is, such as "strong: scan". Reports count requests by kind, and checks select by it.
     pub(crate) kind: &'static str,
-    pub(crate) node: u16,
-    pub(crate) request: Request,
-    pub(crate) called: Mono,
+    /// The node that was asked.
+    pub node: u16,
+    /// What it was asked.
+    pub request: Request,
+    /// When the request was sent.
+    pub called: Mono,
     /// When the answer arrived. While the client waits, this is [`NEVER`], and `outcome` is an unknown outcome.
-    pub(crate) ended: Mono,
-    pub(crate) outcome: Outcome,
+    pub ended: Mono,
+    /// The answer.
+    pub outcome: Outcome,
     /// Whether the request is a scan that timed out while a node was restoring keys that it had lost to disk damage.
     /// The check of deadlines excuses such a scan.
     pub(crate) has_met_lost_keys: bool,
@@ -168,9 +172,10 @@ pub(crate) struct Exchange {
 
 impl Exchange {
     /// The kind of the requests that a drill chooses itself.
-    pub(crate) const OF_DRILL: &str = "drill";
+    pub const OF_DRILL: &str = "drill";
 
-    pub(crate) fn new(kind: &'static str, node: u16, request: Request, called: Mono) -> Self {
+    /// A request that has no answer yet.
+    pub fn new(kind: &'static str, node: u16, request: Request, called: Mono) -> Self {
         let outcome = Err(Unknown::NoAnswer.into());
         Self {
             kind,

@@ -4,12 +4,12 @@
 //! pauses. The history records these requests as *exchanges*, each with the name of its *kind*, such as "strong: scan".
 //! The mixed clients write their own keys, so they do not disturb the checks of the clients that use single keys.
 
-pub(crate) mod batches;
+pub mod batches;
 pub(crate) mod eventual_watch;
-pub(crate) mod scans;
+pub mod scans;
 pub(crate) mod shared_session;
-pub(crate) mod strong_watch;
-pub(crate) mod transactions;
+pub mod strong_watch;
+pub mod transactions;
 pub(crate) mod unique_keys;
 
 use alloc::boxed::Box;
@@ -74,6 +74,6 @@ pub(crate) fn successes(history: &History) -> BTreeMap<&'static str, u64> {
 }
 
 /// Draws one of the choices. Listing a choice twice makes it twice as likely.
-pub(crate) fn one_of<T: Copy>(choices: &[T], rng: &mut Rng) -> T {
+pub fn one_of<T: Copy>(choices: &[T], rng: &mut Rng) -> T {
     choices[rng.below(choices.len() as u64) as usize]
 }

@@ -262,18 +262,18 @@ impl CausalClient {
 }
 
 /// The options that use one quorum for reads and writes. Without a `quorum`, the settings of the cluster apply.
-pub(crate) fn quorums(quorum: Option<u32>) -> QuorumOptions {
+pub fn quorums(quorum: Option<u32>) -> QuorumOptions {
     QuorumOptions { read_quorum: quorum, write_quorum: quorum, ..QuorumOptions::default() }
 }
 
 /// Wraps a request to `strong`, with the usual timeout.
-pub(crate) fn strong(request: StrongRequest) -> Request {
+pub fn strong(request: StrongRequest) -> Request {
     Request::Strong { request, timeout: None }
 }
 
 /// What a client carries over from its earlier requests. The default is that of a client which remembers nothing.
 #[derive(Default)]
-pub(crate) struct ClientState<'a> {
+pub struct ClientState<'a> {
     /// The values that a write to `eventual` replaces.
     pub(crate) eventual_context: Option<Context>,
     /// What the client has seen in `causal`.
@@ -283,7 +283,7 @@ pub(crate) struct ClientState<'a> {
 }
 
 /// Builds the request for an operation. The `options` apply only in `eventual`.
-pub(crate) fn request(
+pub fn request(
     operation: &ClientOperation,
     options: QuorumOptions,
     state: ClientState<'_>,

@@ -49,7 +49,8 @@ pub type Outcome = Result<Reply, RequestError>;
 
 /// Why a request was sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
+#[expect(missing_docs, reason = "each variant explains its fields")]
+pub enum Purpose {
     /// A read or write of one key, with its number in the history. `waiter` is the client that takes the answer.
     Operation { number: u64, waiter: Option<ClientId> },
     /// Any other request that the history records, with its position there. The requests of drills have no `waiter`,
@@ -95,7 +96,7 @@ impl Purpose {
 }
 
 /// A request that a client of any kind wants to send. Its outcome returns with the same purpose.
-pub(crate) struct Submission {
+pub struct Submission {
     pub(crate) node: u16,
     pub(crate) purpose: Purpose,
     pub(crate) request: Request,
@@ -103,7 +104,7 @@ pub(crate) struct Submission {
 
 impl Submission {
     /// A request whose rights are checked.
-    pub(crate) fn of_user(
+    pub fn of_user(
         testbed: &Testbed,
         node: u16,
         waiter: Option<ClientId>,

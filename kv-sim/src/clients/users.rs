@@ -35,10 +35,10 @@ use crate::testbed::Testbed;
 use crate::testbed::action::ClientOperation;
 
 /// The name of the user, and of the user's role.
-pub(crate) const NAME: &str = "ann";
+pub const NAME: &str = "ann";
 
 /// The key of these clients, and the prefix of all grants.
-pub(crate) const KEY: Bytes = Bytes::from_static(b"{ann}");
+pub const KEY: Bytes = Bytes::from_static(b"{ann}");
 
 /// The `Attempt::kind` of the request that switches authentication on.
 pub(crate) const ENABLING: &str = "enabling of authentication";
@@ -57,7 +57,8 @@ const LEASE_TTL: Micros = Micros::from_millis(300);
 
 /// What a client shows to prove who it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Token {
+pub enum Token {
+    /// The client shows nothing.
     Missing,
     /// The user's token. Its signing key consists of 32 copies of this byte.
     Signed(u8),
@@ -81,26 +82,31 @@ impl Token {
 
 /// The right that a request needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Right {
+pub enum Right {
+    /// To read keys of this keyspace.
     Read(Keyspace),
+    /// To write keys of this keyspace.
     Write(Keyspace),
+    /// To change the cluster.
     Administer,
 }
 
 /// Who asks for what.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Attempt {
+pub struct Attempt {
     /// The name of the request in reports, such as "user: strong get".
-    pub(crate) kind: &'static str,
-    pub(crate) token: Token,
-    pub(crate) needs: Right,
+    pub kind: &'static str,
+    /// Who asks.
+    pub token: Token,
+    /// The right without which the request must be refused.
+    pub needs: Right,
 }
 
 /// One request of each kind, with the right that it needs. `member` is the node whose changes a watch asks for.
 ///
 /// Where possible, a request needs no other node: it has a quorum of 1, or allows a stale answer. Even a node that is
 /// cut off could then serve it, so only the check of rights stands in its way.
-pub(crate) fn requests(testbed: &Testbed, member: NodeId, token: Token) -> Vec<(Attempt, Request)> {
+pub fn requests(testbed: &Testbed, member: NodeId, token: Token) -> Vec<(Attempt, Request)> {
     use Right::{Administer, Read, Write};
 
     let options = quorums(Some(1));
@@ -160,7 +166,7 @@ pub(crate) fn requests(testbed: &Testbed, member: NodeId, token: Token) -> Vec<(
 
 /// Creates a user with one role, or replaces the user's role, password and signing key. Both the password and the
 /// signing key are derived from `key_byte`.
-pub(crate) fn user(name: &str, role: &str, key_byte: u8) -> AuthChange {
+pub fn user(name: &str, role: &str, key_byte: u8) -> AuthChange {
     AuthChange::User {
         name: name.into(),
         password: Some(Hidden(format!("{key_byte}"))),

@@ -102,7 +102,7 @@ impl Default for SimConfig {
 /// The sources of randomness in a run. Each has its own random number generator, so a change to one does not
 /// affect the others.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum RandomSource {
+pub enum RandomSource {
     /// The entropy that a node gets at each start.
     Entropy(u16),
     /// Which unsynced writes survive a crash of this node.
@@ -126,7 +126,7 @@ pub(crate) enum RandomSource {
 
 impl RandomSource {
     /// The random number generator of this source in a run with this seed.
-    pub(crate) fn generator(self, seed: u64) -> Rng {
+    pub fn generator(self, seed: u64) -> Rng {
         // Each source has its own stream, numbered by its kind and up to two indices. Recorded runs depend on these
         // numbers, so they must stay as they are, although they are not in order.
         let (kind, first, second) = match self {

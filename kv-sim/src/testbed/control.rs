@@ -41,7 +41,8 @@ const ZONES: usize = 3;
 const VARIED_RIGHTS_DELAY: Micros = Micros::from_millis(1_000);
 
 impl Testbed {
-    pub(crate) fn machines_mut(&mut self) -> &mut [Machine] {
+    /// All machines, for changes that no action makes.
+    pub fn machines_mut(&mut self) -> &mut [Machine] {
         &mut self.machines
     }
 
@@ -50,7 +51,8 @@ impl Testbed {
         &mut self.machines[usize::from(node)]
     }
 
-    pub(crate) fn links_mut(&mut self) -> &mut Network {
+    /// The network, for changes that no action makes.
+    pub fn links_mut(&mut self) -> &mut Network {
         &mut self.network
     }
 
@@ -195,7 +197,7 @@ impl Testbed {
 
     /// Gives each machine a random weight if `weighted`, and one of the [`ZONES`] if `zoned`. This takes effect when
     /// its node starts.
-    pub(crate) fn place(&mut self, weighted: bool, zoned: bool, rng: &mut Rng) {
+    pub fn place(&mut self, weighted: bool, zoned: bool, rng: &mut Rng) {
         for (index, machine) in self.machines.iter_mut().enumerate() {
             let weight = if weighted { rng.between(1, 3) as u8 } else { 1 };
             let zone = if zoned { format!("zone-{}", index % ZONES) } else { String::new() };
@@ -386,7 +388,7 @@ impl Testbed {
     }
 
     /// Makes a link dormant if it is unused. Both ends must agree on that, so a cut or a pause prevents it.
-    pub(crate) fn make_dormant_if_unused(&mut self, one: u16, other: u16) {
+    pub fn make_dormant_if_unused(&mut self, one: u16, other: u16) {
         let is_cut = self.network.is_cut_either_way(one, other);
         if !is_cut && !self.is_paused(one) && !self.is_paused(other) {
             self.network.make_dormant_if_unused(self.now, one, other);

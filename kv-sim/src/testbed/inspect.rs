@@ -194,7 +194,7 @@ impl Testbed {
     }
 
     /// Whether a copy of the node's disk was taken, to which the disk can be reverted.
-    pub(crate) fn has_image(&self, node: u16) -> bool {
+    pub fn has_image(&self, node: u16) -> bool {
         self.machines.get(usize::from(node)).is_some_and(|machine| machine.image.is_some())
     }
 
@@ -371,14 +371,15 @@ impl Testbed {
         self.network.message(number)
     }
 
-    // For the checks and faults within this crate.
+    // For checks, faults and drills.
 
-    pub(crate) fn machines(&self) -> &[Machine] {
+    /// All machines, by the index of their node.
+    pub fn machines(&self) -> &[Machine] {
         &self.machines
     }
 
     /// The simulated network itself. [`Self::network`] gives only its settings.
-    pub(crate) fn links(&self) -> &Network {
+    pub fn links(&self) -> &Network {
         &self.network
     }
 

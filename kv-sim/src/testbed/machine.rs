@@ -32,42 +32,44 @@ use crate::testbed::steps::Step;
 
 /// A simulated machine. Most of its settings are passed to the node when it starts.
 #[derive(Clone, Debug)]
-pub(crate) struct Machine {
+pub struct Machine {
     pub(crate) id: NodeId,
     name: String,
     /// The address that the node states at its next start.
-    pub(crate) address: String,
+    pub address: String,
     /// Whether a firewall drops the connections that others open.
-    pub(crate) has_firewall: bool,
+    pub has_firewall: bool,
     /// Whether only the node's process was killed. The machine still runs, so it refuses connections at once.
     pub(crate) is_killed: bool,
     /// The node's regular check of whether other members answer at their addresses. It is `None` except in *drills*,
     /// the runs that stage one incident.
-    pub(crate) address_check: Option<AddressCheck>,
+    pub address_check: Option<AddressCheck>,
     /// Whether the node is told of no others at its next start, like the first node of a cluster that others join.
-    pub(crate) starts_as_first: bool,
+    pub starts_as_first: bool,
     /// The zone and the weight of the node.
-    pub(crate) placement: Placement,
+    pub placement: Placement,
     /// How far the node's built-in limits are lowered.
-    pub(crate) scale: Scale,
+    pub scale: Scale,
     /// The sizes of the node's store, from the next start on.
-    pub(crate) storage: StoreOptions,
+    pub storage: StoreOptions,
     pub(crate) access: AccessRules,
     /// The program that the node runs at its next start.
-    pub(crate) release: Release,
+    pub release: Release,
     pub(super) state: State,
-    pub(crate) disk: MemoryDisk,
+    /// The node's data folder.
+    pub disk: MemoryDisk,
     /// An earlier copy of the disk, to which it can be reverted.
     pub(super) image: Option<MemoryDisk>,
     /// The copy of the folder that the node has last found outdated. `start` also takes it as the sign of a renewal.
     pub(super) outdated_copy: Option<MemoryDisk>,
     /// How long each sync, job and prefetch takes.
-    pub(crate) disk_delay: Micros,
+    pub disk_delay: Micros,
     /// Whether reads take time, so that the node prefetches blocks. This applies from the next start on.
     pub(crate) has_slow_reads: bool,
     /// The most disk reads that the node has made for one input, and when. A check fails if those were too many.
     pub(crate) longest_step: Step,
-    pub(crate) clocks: Clocks,
+    /// The machine's monotonic clock and its wall clock.
+    pub clocks: Clocks,
     /// Whether the node's process is paused.
     pub(super) is_paused: bool,
     /// The events that have arrived since the node was paused, in order.
@@ -230,7 +232,7 @@ impl Machine {
 
     /// Changes the random numbers that the node gets at its next starts. A clone of this machine would otherwise get
     /// the same ones.
-    pub(crate) fn reseed(&mut self) {
+    pub fn reseed(&mut self) {
         self.entropy = Rng::new(self.entropy.any());
     }
 
@@ -275,6 +277,6 @@ impl Machine {
 
 /// A release that supports the cluster versions up to `newest`. Its name omits the version of the package, so that a
 /// new version does not change the hashes of runs.
-pub(crate) fn release(newest: ClusterVersion) -> Release {
+pub fn release(newest: ClusterVersion) -> Release {
     Release { name: format!("simulated {newest}"), oldest: ClusterVersion::OLDEST, newest }
 }

@@ -131,7 +131,7 @@ struct NodeLinks {
 
 /// The network of a run. It names nodes by their indices, and a direction by its sender and then its receiver.
 #[derive(Clone, Debug)]
-pub(crate) struct Network {
+pub struct Network {
     seed: u64,
     pub(crate) config: NetworkConfig,
     nodes: Vec<NodeLinks>,
@@ -157,9 +157,9 @@ pub(crate) struct Network {
     /// The limit on bandwidth, if there is one.
     bandwidth: Option<Bandwidth>,
     /// Whether unused links may become dormant in this run.
-    pub(crate) has_dormant_links: bool,
+    pub has_dormant_links: bool,
     /// How many connections were closed because their queue was full.
-    pub(crate) overflows: u64,
+    pub overflows: u64,
     /// How many messages were returned because their dormant link did not wake.
     pub(crate) unsent: u64,
     /// How often a link became congested.
@@ -344,7 +344,7 @@ impl Network {
     }
 
     /// Gives one direction of a link its own settings, or removes them.
-    pub(crate) fn set_link_config(&mut self, from: u16, to: u16, own_config: Option<LinkConfig>) {
+    pub fn set_link_config(&mut self, from: u16, to: u16, own_config: Option<LinkConfig>) {
         self.direction(from, to).own_config = own_config;
     }
 

@@ -107,7 +107,6 @@ const SIM: [Table; 3] = [
             "trial",
             "shrink",
             "scenario",
-            "drill",
         ])],
     },
 ];

@@ -23,7 +23,7 @@ use kv_core::model::time::Micros;
 use crate::clients::history::Exchange;
 
 /// The records of one revision. A time to live is zero, because the model has no clock.
-pub(crate) type Records = BTreeMap<Bytes, Record>;
+pub type Records = BTreeMap<Bytes, Record>;
 
 /// A transaction, as far as the model has carried it out.
 pub(super) struct Execution<'a> {
@@ -249,7 +249,7 @@ pub(super) fn apply(records: &mut Records, change: &KeyChange) -> Option<Record>
 }
 
 /// The answer to a read of a range of keys.
-pub(crate) fn list(records: &Records, range: &Range) -> Listing {
+pub fn list(records: &Records, range: &Range) -> Listing {
     let mut found: Vec<_> =
         records.clone().into_iter().filter(|(key, _)| range.keys.contains(key)).collect();
 

@@ -28,8 +28,9 @@ const GET: &str = "strong: get";
 const SCAN: &str = "strong: scan";
 const BATCH: &str = "strong: conditional batch";
 
+/// The client that sends batches.
 #[derive(Clone, Debug)]
-pub(crate) struct Batches;
+pub struct Batches;
 
 impl Client for Batches {
     fn exchange_kinds(&self) -> &'static [&'static str] {

@@ -3,7 +3,7 @@
 //! The client runs the same [`EventualWatch`] as a server. That state machine asks each member for changes, and names
 //! its open requests by *slots*. A server sends all these requests at once. A simulated client can only send one at
 //! a time, each to any node. To keep that fast enough, no request waits for changes, no value is read, and the watch's
-//! clock stands still. The [drills](crate::drill) check what this leaves out.
+//! clock stands still. The drills check what this leaves out.
 //!
 //! A server asks a member for its next page at once, and so does this client. If that request had to wait for a *pass*
 //! through all other members, a large cluster would write to a feed faster than the client reads it.

@@ -28,7 +28,7 @@ const EVENTUAL_SCAN: &str = "eventual: scan";
 /// The request for the page of a scan that begins at `start`.
 ///
 /// `eventual` uses only the key of a cursor: the page begins after that key, or at the very start if the key is empty.
-pub(crate) fn page_request(keyspace: Keyspace, start: Cursor, scan: ScanRequest) -> Request {
+pub fn page_request(keyspace: Keyspace, start: Cursor, scan: ScanRequest) -> Request {
     if keyspace == Keyspace::Causal {
         let ScanRequest { prefix, limit, coverage, .. } = scan;
         let scan = CausalScan { prefix, start, limit, values: false, coverage };
@@ -40,14 +40,15 @@ pub(crate) fn page_request(keyspace: Keyspace, start: Cursor, scan: ScanRequest)
 }
 
 /// The keys in a page of a scan.
-pub(crate) struct PageKeys<'a> {
-    pub(crate) keys: Vec<&'a Bytes>,
+pub struct PageKeys<'a> {
+    /// The keys, in the order of the answer.
+    pub keys: Vec<&'a Bytes>,
     /// Where the scan continues; `None` after its last page.
-    pub(crate) next: Option<Cursor>,
+    pub next: Option<Cursor>,
 }
 
 /// Reads the answer to [`page_request`]; `None` if it is not a page.
-pub(crate) fn page(outcome: &Outcome) -> Option<PageKeys<'_>> {
+pub fn page(outcome: &Outcome) -> Option<PageKeys<'_>> {
     match outcome {
         Ok(Reply::Eventual(EventualReply::Page { records, next })) => Some(PageKeys {
             keys: records.iter().map(|record| &record.key).collect(),

@@ -41,8 +41,9 @@ const WAIT_LATENCIES: u64 = 8;
 /// A server watches several shards at once, and tells their slots apart by a number. These clients watch only one.
 const SLOT_NUMBER: u64 = 0;
 
+/// The client that watches `strong`.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Watcher {
+pub struct Watcher {
     is_complete: bool,
     open: Option<OpenWatch>,
     /// The last answer, until the watch has been told about it.
@@ -60,7 +61,7 @@ struct OpenWatch {
 
 impl Watcher {
     /// Creates the complete watcher. `default` creates the plain one.
-    pub(crate) fn complete() -> Self {
+    pub fn complete() -> Self {
         Self { is_complete: true, ..Self::default() }
     }
 

@@ -29,7 +29,7 @@ use crate::testbed::Testbed;
 
 /// All keys of the mixed clients in `strong` begin with this tag. The part in braces chooses the shard of a key, so
 /// they share one.
-pub(crate) const TAG: &str = "{txn}";
+pub const TAG: &str = "{txn}";
 /// The key under which each transaction puts its number. It sorts after all others.
 pub(crate) const AUTHOR: &str = "{txn}~";
 /// The suffixes of the other keys. Some differ only by zero bytes at the end, to test whether the store sorts the old
@@ -281,16 +281,17 @@ fn unused_lease(situation: &Situation<'_>, shard: ShardId) -> LeaseId {
 }
 
 /// The shard of [`TAG`].
-pub(crate) fn shard(testbed: &Testbed) -> ShardId {
+pub fn shard(testbed: &Testbed) -> ShardId {
     testbed.layout().and_then(|layout| layout.shard_of(TAG.as_bytes())).unwrap_or(ShardId(0))
 }
 
 /// The request for a transaction, outside of any session.
-pub(crate) fn transact(transaction: Transaction, freshness: Freshness) -> StrongRequest {
+pub fn transact(transaction: Transaction, freshness: Freshness) -> StrongRequest {
     StrongRequest::Transact { transaction, scope: Scope::ALL, session: None, freshness }
 }
 
-pub(crate) fn key(suffix: &str) -> Bytes {
+/// A key in the shard of [`TAG`].
+pub fn key(suffix: &str) -> Bytes {
     format!("{TAG}{suffix}").into()
 }
 

@@ -181,7 +181,7 @@ impl Network {
     }
 
     /// Like [`Self::limit_bandwidth`], for the links of one node.
-    pub(crate) fn limit_bandwidth_of(&mut self, node: u16, per_second: u32, queue: u32) {
+    pub fn limit_bandwidth_of(&mut self, node: u16, per_second: u32, queue: u32) {
         self.limit_bandwidth(per_second, queue);
         if let Some(bandwidth) = &mut self.bandwidth {
             bandwidth.only = Some(node);
