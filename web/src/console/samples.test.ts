@@ -61,3 +61,13 @@ test('an outage is named after the member that has failed, even if a missing lea
   const moments = [withoutLeader, momentAt(10, ['silent']), momentAt(15, ['disk_full'])];
   expect(onsetsOf(moments)).toEqual([{ frame: onset, label: 'n2: silent' }]);
 });
+
+test('a member that fails during the trouble of another gets its own mark', () => {
+  const slow = momentAt(5, ['disk_full']);
+  slow.diagnosis.findings[0]!.members = [0];
+
+  expect(onsetsOf([slow, momentAt(10, ['silent']), { ...slow, at_ms: 15_000 }])).toEqual([
+    { frame: frameAt(5_000), label: 'n1: disk full' },
+    { frame: frameAt(10_000), label: 'n2: silent' },
+  ]);
+});

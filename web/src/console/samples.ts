@@ -140,16 +140,28 @@ export function onsetsOf(moments: Moment[]): Act[] {
   });
 }
 
-/** Each unbroken series of moments in which something has failed. */
+/**
+ * Each unbroken series of moments in which something has failed. If the most urgent finding turns to a further member,
+ * that begins a new outage.
+ */
 function outagesOf(moments: Moment[]): Moment[][] {
   const outages: Moment[][] = [];
+  const named = new Set<number>();
   let wasTroubled = false;
 
   for (const moment of moments) {
-    const troubled = isTroubled(moment.diagnosis);
-    if (troubled && !wasTroubled) outages.push([]);
-    if (troubled) outages.at(-1)!.push(moment);
-    wasTroubled = troubled;
+    if (!isTroubled(moment.diagnosis)) {
+      named.clear();
+      wasTroubled = false;
+      continue;
+    }
+
+    const { members } = moment.diagnosis.findings[0]!;
+    const hasSpread = named.size > 0 && members.some((member) => !named.has(member));
+    if (!wasTroubled || hasSpread) outages.push([]);
+    outages.at(-1)!.push(moment);
+    members.forEach((member) => named.add(member));
+    wasTroubled = true;
   }
   return outages;
 }
