@@ -92,7 +92,8 @@ pub(super) fn under_load(cluster: &mut Cluster) -> Verdict {
 
 /// A replica of `causal` is down for some seconds, at full scale, where its repairs crowd a link.
 ///
-/// It gains about one second in each second. It may take half as long again, and the time of a first verdict.
+/// With half of its link free, the replica needs as long to catch up as it was away. The drill allows one and a half
+/// times that, and two more seconds in which the replica finds out that it is ready.
 pub(super) fn with_large_values(cluster: &mut Cluster) -> Verdict {
     const BYTES_PER_SECOND: u32 = 1_000_000;
     const LARGE_VALUE_BYTES: usize = 50_000;
